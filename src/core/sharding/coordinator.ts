@@ -80,6 +80,8 @@ export class Coordinator {
   #hasNobody = false;
   /** The last call of `evaluate` found nothing to plan. */
   #isPlanDone = false;
+  /** The last plan was the active map, and no rolling update makes the next one depend on the time. */
+  #isAtRest = false;
 
   constructor(
     settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },
@@ -175,6 +177,7 @@ export class Coordinator {
   onApplied(command: ShardCommand, now: number): void {
     const appendedAt = this.#inFlight?.kind === command.kind ? this.#inFlight.at : undefined;
     this.#inFlight = undefined;
+    this.#isAtRest = false;
     if (command.kind === 'shardPropose') {
       this.#isInherited = command.term !== this.#leadership.term;
       this.#acksFrom = this.#isInherited ? this.#readyAt : (appendedAt ?? now);
@@ -201,11 +204,16 @@ export class Coordinator {
     const candidates = this.#applications.heed(present, owners, this.#traits, now);
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
+    // Most of these deadlines pass without a change, for the holders have renewed meanwhile.
+    const isAsBefore = !changed && this.#isAtRest && isSameCandidates(candidates, this.#candidates);
+    const restsAt = this.#updateRestsAt(candidates, now);
     this.#candidates = candidates;
-    this.#candidatesChangeAt = Math.min(candidates.nextChangeAt, this.#updateRestsAt(candidates, now));
+    this.#candidatesChangeAt = Math.min(candidates.nextChangeAt, restsAt);
     this.#wake(this.#candidatesChangeAt);
+    if (isAsBefore && restsAt === NEVER) return;
     this.#isPlanDone = this.#plan(candidates, now, effects);
     if (!this.#isPlanDone) this.#grants.noteChange();
+    this.#isAtRest = restsAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
   }
 
   /** When shards leave living nodes again, though the rolling update is not over. */
@@ -452,13 +460,19 @@ export class Coordinator {
   }
 }
 
+function isSameCandidates({ statuses, eligible }: Candidates, other: Candidates | undefined): boolean {
+  if (statuses.length !== other?.statuses.length) return false;
+  return statuses.every((status, i) => status === other.statuses[i]) && isSameOwners(eligible, other.eligible);
+}
+
+function isSameOwners(owners: readonly OwnerPair[], others: readonly OwnerPair[]): boolean {
+  if (owners.length !== others.length) return false;
+  return owners.every(({ node, boot }, i) => others[i]?.node === node && others[i].boot === boot);
+}
+
 function isSameMap(plan: PlannedMap, other: PlannedMap): boolean {
   if (plan.shardCount !== other.shardCount || plan.nextShardCount !== other.nextShardCount) return false;
-  if (plan.owners.length !== other.owners.length) return false;
-  for (const [i, owner] of plan.owners.entries()) {
-    const same = other.owners[i];
-    if (same?.node !== owner.node || same.boot !== owner.boot) return false;
-  }
+  if (!isSameOwners(plan.owners, other.owners)) return false;
   const [standbys, others] = [plan.standbys ?? [], other.standbys ?? []];
   if (standbys.length !== others.length || !isSameColumn(plan.ownerOf, other.ownerOf)) return false;
   return standbys.every((column, rank) => isSameColumn(column, others[rank] as Uint16Array));

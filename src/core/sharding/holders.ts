@@ -116,7 +116,7 @@ export class Holders {
   }
 
   hasEnded(pair: OwnerPair): boolean {
-    return this.#ended.has(keyOf(pair));
+    return this.#ended.size > 0 && this.#ended.has(keyOf(pair));
   }
 
   /** The claimant replaces a boot that is gone. */
