@@ -18,7 +18,7 @@ import type { MembershipChange, RaftMessage, RaftRefusal } from './messages.ts';
 import { Progress } from './progress.ts';
 import { hasQuorum, isJoint, isMember, isVoter, membersOf, quorumValue } from './quorum.ts';
 import { ReadBarriers } from './read-index.ts';
-import { onAppendOk, onAppendRejected, onContact, lacksCommit, replicateTo } from './replication.ts';
+import { gathersUntil, onAppendOk, onAppendRejected, onContact, lacksCommit, replicateTo } from './replication.ts';
 import { Rounds } from './rounds.ts';
 import type { RaftState } from './state.ts';
 import { Transfer } from './transfer.ts';
@@ -77,6 +77,9 @@ export class Leadership {
   /** When peers that lack the commit index are told; Infinity when none does. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
+  /** When entries leave that are gathered for a peer; Infinity when none are. */
+  #gatheredUntil: MonotonicMs = Number.POSITIVE_INFINITY;
+
   constructor(state: RaftState) {
     this.#state = state;
     this.transfer = new Transfer(state, this);
@@ -95,7 +98,7 @@ export class Leadership {
   }
 
   get nextDeadline(): MonotonicMs {
-    return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt);
+    return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt, this.#gatheredUntil);
   }
 
   get peers(): readonly Progress[] {
@@ -268,7 +271,8 @@ export class Leadership {
 
   /** The end of a turn: reads of the turn share a round, entries of the turn share an append per peer. */
   flush(): void {
-    if (this.isReady && this.#reads.wantsRound) {
+    const isRead = this.isReady && this.#reads.wantsRound;
+    if (isRead) {
       this.#reads.begin(this.rounds.newest + 1);
       this.#beginRound();
       this.#reads.confirm(this.#quorumRound());
@@ -276,8 +280,19 @@ export class Leadership {
     const state = this.#state;
     const { now } = state.clock;
     const isNoticeDue = now >= this.#commitNoticeAt;
-    for (const peer of this.#peers) replicateTo(state, this, peer, isNoticeDue);
-    if (!this.#peers.some((peer) => lacksCommit(state, peer))) this.#commitNoticeAt = Number.POSITIVE_INFINITY;
+    // A read at a peer waits for the entries before it, and so does the successor of this leader.
+    const mayGather = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
+    let isNoticeOwed = false;
+    this.#gatheredUntil = Number.POSITIVE_INFINITY;
+    for (const peer of this.#peers) {
+      const until = mayGather ? gathersUntil(state, peer) : now;
+      if (until > now) this.#gatheredUntil = Math.min(this.#gatheredUntil, until);
+      else {
+        replicateTo(state, this, peer, isNoticeDue);
+        isNoticeOwed ||= lacksCommit(state, peer);
+      }
+    }
+    if (!isNoticeOwed) this.#commitNoticeAt = Number.POSITIVE_INFINITY;
     else if (this.#commitNoticeAt === Number.POSITIVE_INFINITY) this.#commitNoticeAt = now + COMMIT_NOTICE_MS;
   }
 
@@ -300,6 +315,7 @@ export class Leadership {
     const reached = quorumValue(state.configuration, (member) => this.#matchOf(member));
     if (reached <= state.commitIndex || state.log.termAt(reached) !== state.term) return;
     state.commitTo(reached as LogIndex);
+    for (const peer of this.#peers) peer.isOutrun = peer.match < reached;
     this.#leaveJoint();
     if (state.role !== this) return;
     const { latest } = state.log;
@@ -376,7 +392,8 @@ export class Leadership {
 
   #replyCommitted(proposal: Proposal): void {
     const count = proposal.last - proposal.first + 1;
-    const indexes = Array.from({ length: count }, (_, i) => (proposal.first + i) as LogIndex);
+    const indexes: LogIndex[] = [];
+    for (let i = 0; i < count; i++) indexes.push((proposal.first + i) as LogIndex);
     const { term } = this.#state.log.entryAt(proposal.last);
     this.#state.reply(proposal.requestId, { kind: 'committed', term, indexes });
   }

@@ -96,14 +96,14 @@ export class Outbox {
   takeBatch(input: BatchInput, batchesInFlightMax: number): PersistBatch | undefined {
     if (!this.hasUnwritten || this.#inFlight.length >= batchesInFlightMax) return undefined;
     const lastIndex = this.#log.lastIndex;
-    const batch: PersistBatch = {
+    const batch: { -readonly [Field in keyof PersistBatch]: PersistBatch[Field] } = {
       batchSeq: this.#nextSeq,
       underTerm: input.hardState.term,
-      ...(this.#hardStateChanged ? { hardState: input.hardState } : {}),
-      ...(this.#truncateFrom === undefined ? {} : { truncateFrom: this.#truncateFrom }),
-      ...(this.#handed < lastIndex ? { entries: this.#log.slice(this.#handed + 1, lastIndex) } : {}),
       commitHint: input.commitHint,
     };
+    if (this.#hardStateChanged) batch.hardState = input.hardState;
+    if (this.#truncateFrom !== undefined) batch.truncateFrom = this.#truncateFrom;
+    if (this.#handed < lastIndex) batch.entries = this.#log.slice(this.#handed + 1, lastIndex);
     this.#inFlight.push({
       batchSeq: this.#nextSeq,
       underTerm: input.hardState.term,

@@ -35,6 +35,10 @@ export class Progress {
   lastHeardAt: number;
   /** The newest round it has echoed. */
   echoedRound = 0;
+  /** The last commit was reached without its acknowledgement. */
+  isOutrun = false;
+  /** When entries were sent last. */
+  sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Set for a removed member: it still gets messages until it knows of its removal, or until that healthy time. */
   removal: { readonly index: LogIndex; readonly untilHealthyMs: number } | undefined;
   #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = [];

@@ -437,11 +437,16 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     const state = this.#state;
     this.#emitCommitted();
     if (state.role.kind === 'leader') state.role.flush();
+    if (state.outbox.hasUnwritten) this.#write();
+    beginInstall(state);
+  }
+
+  #write(): void {
+    const state = this.#state;
     const hardState = { term: state.term, vote: state.vote };
     const input = { hardState, commitHint: state.commitIndex, now: state.clock.now };
     const batch = state.outbox.takeBatch(input, state.config.batchesInFlightMax);
     if (batch !== undefined) state.effects.push({ kind: 'persist', batch });
-    beginInstall(state);
   }
 
   #emitCommitted(): void {

@@ -1,11 +1,27 @@
 /** Replication of the log to one peer, on the leader. raft.md 5.1, 5.3, 5.4; Raft §5.3. */
+import type { MonotonicMs } from '../../base/machine.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Entry } from '../../model/log.ts';
 import { entrySize } from '../../wire/raft/entry.ts';
 import type { Leadership } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
 import type { Progress } from './progress.ts';
+import { isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
+
+/** A voter that the majority does without gets an append at most so often. A commit is late by so much when a faster voter fails. */
+export const GATHER_MS = 10;
+
+/**
+ * Until when entries for this peer are gathered; not after now if they leave at once. While entries follow each other closely, the fastest voters
+ * commit them, and the others spend one message and one sync on several (raft.md 5.4).
+ */
+export function gathersUntil(state: RaftState, peer: Progress): MonotonicMs {
+  const { log, commitIndex } = state;
+  const isSpare = peer.isOutrun && peer.state.kind === 'replicate' && log.latest.index <= commitIndex;
+  if (!isSpare || peer.next > log.lastIndex || !isVoter(state.configuration, peer.id)) return Number.NEGATIVE_INFINITY;
+  return peer.sentAt + GATHER_MS;
+}
 
 /** Sends what the peer's state and window allow. `tellsCommit`: also an append without entries, when only the commit index is new to the peer. */
 export function replicateTo(state: RaftState, leadership: Leadership, peer: Progress, tellsCommit: boolean): void {
@@ -91,6 +107,7 @@ function sendNext(state: RaftState, leadership: Leadership, peer: Progress): boo
   if (peer.state.kind === 'probe') {
     peer.state.sent = true;
   } else if (last !== undefined) {
+    peer.sentAt = state.clock.now;
     peer.sent(
       last.index,
       entries.reduce((bytes, entry) => bytes + entrySize(entry), 0),

@@ -208,10 +208,10 @@ describe('edges of following', () => {
     core.hasFastDisk = false;
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);
     const [entries] = core.batches.splice(0);
-    assert.deepEqual(Object.keys(entries ?? {}), ['batchSeq', 'underTerm', 'entries', 'commitHint']);
+    assert.deepEqual(Object.keys(entries ?? {}), ['batchSeq', 'underTerm', 'commitHint', 'entries']);
     core.heartbeat(N3, 3);
     const [term] = core.batches.splice(0);
-    assert.deepEqual(Object.keys(term ?? {}), ['batchSeq', 'underTerm', 'hardState', 'commitHint']);
+    assert.deepEqual(Object.keys(term ?? {}), ['batchSeq', 'underTerm', 'commitHint', 'hardState']);
   });
 
   it('12.4: since when the disk has been owing something is known, and that it owes nothing', () => {

@@ -231,12 +231,9 @@ describe('a way to a peer that was lost', () => {
     core.take();
     core.acknowledge(N2);
     core.propose('b');
-    assert.deepEqual(commits(), [
-      [N2, 1, 3],
-      [N3, 1, 3],
-    ]);
+    assert.deepEqual(commits(), [[N2, 1, 3]]);
     core.pass(10);
-    assert.deepEqual(commits(), []);
+    assert.deepEqual(commits(), [[N3, 1, 3]], 'gathered for the slower voter');
     core.acknowledge(N2);
     assert.deepEqual(commits(), []);
     core.pass(3);
@@ -252,6 +249,7 @@ describe('a way to a peer that was lost', () => {
       learn(core, id);
       for (const from of [N2, N3, id]) core.acknowledge(from);
     }
+    core.pass(10);
     core.take();
     core.propose('a');
     assert.deepEqual(

@@ -1,0 +1,63 @@
+/** A voter that the majority does without gets its entries in batches. raft.md 5.4. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { COMMIT_NOTICE_MS } from '../../../src/core/raft/leader.ts';
+import { GATHER_MS } from '../../../src/core/raft/replication.ts';
+import { leadingCore, N2, N3, type SingleCore } from './single-core.ts';
+
+/** N2 has just committed an entry before N3 answered. */
+function outrun(): SingleCore {
+  const core = leadingCore();
+  core.acknowledge(N3);
+  core.pass(GATHER_MS);
+  core.propose('first');
+  core.acknowledge(N2);
+  core.acknowledge(N3);
+  core.take();
+  return core;
+}
+
+/** How many entries each append to N3 had since the last call. */
+function sentToSlower(core: SingleCore): number[] {
+  return core.takeKind('appendReq').flatMap(({ to, message }) => (to === N3 ? [message.entries.length] : []));
+}
+
+describe('the slower voter', () => {
+  it('gets a run of writes in one append, with the commit notice at the latest', () => {
+    const core = outrun();
+    for (const item of ['a', 'b', 'c']) {
+      const request = core.propose(item);
+      core.acknowledge(N2);
+      assert.equal(core.outcome(request)?.kind, 'committed');
+    }
+    assert.deepEqual(sentToSlower(core), []);
+    core.pass(COMMIT_NOTICE_MS);
+    assert.deepEqual(sentToSlower(core), [3]);
+  });
+
+  it('takes the place of a faster one that falls silent', () => {
+    const core = outrun();
+    const request = core.propose('a');
+    core.pass(GATHER_MS);
+    assert.deepEqual(sentToSlower(core), [1]);
+    core.acknowledge(N3);
+    assert.equal(core.outcome(request)?.kind, 'committed');
+    core.propose('b');
+    assert.deepEqual(sentToSlower(core), [1]);
+  });
+
+  it('gets a lone write at once', () => {
+    const core = outrun();
+    core.pass(GATHER_MS);
+    core.take();
+    core.propose('a');
+    assert.deepEqual(sentToSlower(core), [1]);
+  });
+
+  it('gets what was gathered when it has a read to serve', () => {
+    const core = outrun();
+    core.propose('a');
+    core.receive(N3, { kind: 'readIndexReq', term: core.raft.term, id: 1 });
+    assert.deepEqual(sentToSlower(core), [1]);
+  });
+});
