@@ -7,18 +7,42 @@ import { Script } from 'node:vm';
 /** `dist/` when compiled. */
 const BASE: URL = new URL('../', import.meta.url);
 
-type Program = (require: NodeJS.Require, moduleUrl: (path: string) => string) => void;
+type Bundle = (
+  require: NodeJS.Require,
+  moduleUrl: (path: string) => string,
+  loadPart: (name: string) => unknown,
+) => unknown;
 
 /** False when nothing was started: there is no such file, or the modules are wanted. */
 export function startBundle(name: string): boolean {
-  const file = fileURLToPath(new URL(`bundle/${name}.cjs`, BASE));
-  if (areModulesWanted(file)) return false;
+  if (areModulesWanted(fileOf(name))) return false;
+  runBundle(compiled(name));
+  return true;
+}
+
+/** Packages that a program may never need are in files of their own, which it loads when it does. */
+export function runBundle(script: Script): unknown {
+  const parts = new Map<string, unknown>();
+  const loadPart = (name: string): unknown => {
+    if (!parts.has(name)) parts.set(name, runBundle(compiled(name)));
+    return parts.get(name);
+  };
+  return (script.runInThisContext() as Bundle)(
+    createRequire(import.meta.url),
+    (path) => new URL(path, BASE).href,
+    loadPart,
+  );
+}
+
+function compiled(name: string): Script {
+  const file = fileOf(name);
   const cachedData = readIfThere(`${file}.cache`);
   // V8 compiles anew what another version of it has compiled.
-  const script = new Script(readFileSync(file, 'latin1'), { filename: file, ...(cachedData && { cachedData }) });
-  const program = script.runInThisContext() as Program;
-  program(createRequire(file), (path) => new URL(path, BASE).href);
-  return true;
+  return new Script(readFileSync(file, 'latin1'), { filename: file, ...(cachedData && { cachedData }) });
+}
+
+function fileOf(name: string): string {
+  return fileURLToPath(new URL(`bundle/${name}.cjs`, BASE));
 }
 
 /** Flags for which the modules run: they give positions in the sources, and code that is loaded before may change packages, as tracing does. */

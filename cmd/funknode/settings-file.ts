@@ -1,5 +1,6 @@
 /** Reads settings from a YAML file, each with its line and column. Values are checked later. */
-import { isMap, isScalar, isSeq, LineCounter, type Node, type Pair, parseDocument, type Scalar } from 'yaml';
+import { createRequire } from 'node:module';
+import type { Node, Pair, Scalar } from 'yaml';
 import { readUserFile } from '../../src/config/user-file.ts';
 
 export interface FileSetting {
@@ -28,8 +29,8 @@ export function readSettingsFile(path: string): FileSettings {
 }
 
 export function parseSettings(text: string, path: string): FileSettings {
-  const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
+  const lines = new (yaml().LineCounter)();
+  const document = yaml().parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const placeAt = (offset: number): string => {
     const { line, col } = lines.linePos(offset);
     return `${path}:${line}:${col}`;
@@ -54,8 +55,8 @@ export function parseSettings(text: string, path: string): FileSettings {
     };
   }
   const root = document.contents;
-  if (root === null || (isScalar(root) && root.value === null)) return { settings: [], problems: [] };
-  if (!isMap(root))
+  if (root === null || (yaml().isScalar(root) && root.value === null)) return { settings: [], problems: [] };
+  if (!yaml().isMap(root))
     return {
       settings: [],
       problems: [`${placeAt(root.range?.[0] ?? 0)}: expected settings in lines of the form "name: value"`],
@@ -64,7 +65,8 @@ export function parseSettings(text: string, path: string): FileSettings {
   const problems: string[] = [];
   for (const { key, value } of root.items.flatMap(settingsIn)) {
     const at = (value as Node | null)?.range?.[0] ?? (key as Node).range?.[0] ?? 0;
-    if (!isScalar(key)) problems.push(`${placeAt((key as Node).range?.[0] ?? 0)}: expected the name of a setting`);
+    if (!yaml().isScalar(key))
+      problems.push(`${placeAt((key as Node).range?.[0] ?? 0)}: expected the name of a setting`);
     else
       settings.push({
         name: String(key.value),
@@ -78,30 +80,34 @@ export function parseSettings(text: string, path: string): FileSettings {
 
 /** Easegress has the settings of its cluster in a section of their own. */
 function settingsIn(item: Pair): readonly Pair[] {
-  return isScalar(item.key) && item.key.value === 'cluster' && isMap(item.value) ? item.value.items : [item];
+  return yaml().isScalar(item.key) && item.key.value === 'cluster' && yaml().isMap(item.value)
+    ? item.value.items
+    : [item];
 }
 
 /** Nothing after the colon; an explicit `null` or `~` is a value. */
 function isNothing(node: unknown): boolean {
-  return node === null || (isScalar(node) && node.value === null && (node.source ?? '') === '');
+  return node === null || (yaml().isScalar(node) && node.value === null && (node.source ?? '') === '');
 }
 
 function holdsNothing(node: unknown): boolean {
-  return isMap(node) ? node.items.some(({ value }) => isNothing(value)) : isSeq(node) && node.items.some(isNothing);
+  return yaml().isMap(node)
+    ? node.items.some(({ value }) => isNothing(value))
+    : yaml().isSeq(node) && node.items.some(isNothing);
 }
 
 /** Texts, lists and maps of texts. Numbers stay as written, so that `0123` can be a name, and `900` is a duration without a unit. */
 function plainValue(node: unknown): unknown {
-  if (isScalar(node)) return scalarText(node);
-  if (isSeq(node)) return node.items.map((item) => plainItem(item));
-  if (!isMap(node)) return undefined;
+  if (yaml().isScalar(node)) return scalarText(node);
+  if (yaml().isSeq(node)) return node.items.map((item) => plainItem(item));
+  if (!yaml().isMap(node)) return undefined;
   return Object.fromEntries(node.items.map(({ key, value }) => [plainItem(key), plainItem(value)]));
 }
 
 /** A map in a list, such as `- machine-1: http://10.0.0.1:2380`, becomes `name=value`. */
 function plainItem(node: unknown): string {
-  if (isMap(node)) return node.items.map(({ key, value }) => `${plainItem(key)}=${plainItem(value)}`).join();
-  return isScalar(node) ? String(scalarText(node) ?? '') : String(node);
+  if (yaml().isMap(node)) return node.items.map(({ key, value }) => `${plainItem(key)}=${plainItem(value)}`).join();
+  return yaml().isScalar(node) ? String(scalarText(node) ?? '') : String(node);
 }
 
 function scalarText(node: Scalar): unknown {
@@ -112,4 +118,9 @@ function scalarText(node: Scalar): unknown {
 
 function firstLine(text: string): string {
   return text.split('\n')[0] as string;
+}
+
+/** Loaded only where there is a file. */
+function yaml(): typeof import('yaml') {
+  return createRequire(import.meta.url)('yaml') as typeof import('yaml');
 }

@@ -1,6 +1,6 @@
 /** Schemas for the kinds of option values. Flags, environment, YAML and the library use the same ones. */
 import { type HandlerSpec, parseHandlerSpec } from '../servers/events/handler-spec.ts';
-import { z } from 'zod';
+import * as z from 'zod';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
 import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';

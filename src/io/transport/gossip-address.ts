@@ -2,7 +2,7 @@
  * Where a node gossips, asked at its Raft endpoint: people who know etcd name nodes by that one. The answer is no secret, since mDNS tells it too, and
  * whoever gossips there has to prove itself; so nobody needs a certificate to ask.
  */
-import { type ClientHttp2Session, connect, constants } from 'node:http2';
+import type { ClientHttp2Session } from 'node:http2';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
 
@@ -33,7 +33,8 @@ interface Answer {
 }
 
 async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
-  const session = connect(`${scheme}://${formatEndpoint(at)}`, { rejectUnauthorized: false });
+  const http2 = await import('node:http2');
+  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, { rejectUnauthorized: false });
   try {
     return await answerOf(session);
   } finally {
@@ -51,10 +52,10 @@ function answerOf(session: ClientHttp2Session): Promise<Answer> {
     };
     session.on('error', onError);
     const call = session.request({
-      [constants.HTTP2_HEADER_METHOD]: 'POST',
-      [constants.HTTP2_HEADER_PATH]: GOSSIP_ADDRESS_PATH,
-      [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc',
-      [constants.HTTP2_HEADER_TE]: 'trailers',
+      ':method': 'POST',
+      ':path': GOSSIP_ADDRESS_PATH,
+      'content-type': 'application/grpc',
+      te: 'trailers',
     });
     let heard = Buffer.alloc(0);
     call.on('data', (bytes: Buffer) => {

@@ -2,7 +2,7 @@
  * Identifies what listens at an address that did not answer as expected: the ports of a node are similar, and often confused. It sends harmless
  * requests only.
  */
-import { type ClientHttp2Session, connect as connectHttp2, constants } from 'node:http2';
+import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured } from 'node:tls';
 import { checkCall, fields, text, wholeNumber } from '../../base/arguments.ts';
@@ -41,7 +41,8 @@ export async function portKindAt(at: Endpoint): Promise<PortKind | undefined> {
 }
 
 async function grpcKind(at: Endpoint, scheme: 'http' | 'https'): Promise<PortKind | undefined> {
-  const session = connectHttp2(`${scheme}://${formatEndpoint(at)}`, UNCHECKED);
+  const http2 = await import('node:http2');
+  const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, UNCHECKED);
   // Another protocol fails the session, and with it the calls.
   session.on('error', () => undefined);
   try {
@@ -65,10 +66,10 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
       return;
     }
     const call = session.request({
-      [constants.HTTP2_HEADER_METHOD]: 'POST',
-      [constants.HTTP2_HEADER_PATH]: path,
-      [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc',
-      [constants.HTTP2_HEADER_TE]: 'trailers',
+      ':method': 'POST',
+      ':path': path,
+      'content-type': 'application/grpc',
+      te: 'trailers',
     });
     const timer = setTimeout(() => call.close(), PATIENCE_MS);
     const look = (headers: Readonly<Record<string, unknown>>): void => {

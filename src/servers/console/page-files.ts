@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { gunzipSync } from 'node:zlib';
 
 export interface PageFile {
   readonly type: string;
@@ -46,6 +45,7 @@ export class PageFiles {
   async #open(name: string, type: string): Promise<PageFile | undefined> {
     try {
       const packed = await readFile(`${this.#folder}${name}.gz`);
+      const { gunzipSync } = await import('node:zlib');
       const tag = `"${createHash('sha256').update(packed).digest('base64url').slice(0, 16)}"`;
       return { type, packed, plain: () => gunzipSync(packed), tag };
     } catch (error) {
