@@ -8,6 +8,10 @@ const CHARACTERS_AT_ONCE = 1_024;
 const textEncoder: InstanceType<typeof TextEncoder> = new TextEncoder();
 const textDecoder: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', { fatal: true });
 
+/** V8 keeps arrays up to this size on its heap, where they are cheap as long as nobody makes a view of them. */
+const HEAP_BYTES_MAX = 64;
+const float: DataView = new DataView(new ArrayBuffer(8));
+
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Longer texts, and those that are not ASCII, are encoded by the platform, which is slower for short ones such as names and tags. */
@@ -39,11 +43,18 @@ export function plainBytes(bytes: Uint8Array): Uint8Array {
 
 /** Decodes UTF-8; throws {@link DecodeError} when the bytes are not valid. */
 export function fromUtf8(bytes: Uint8Array): string {
+  if (bytes.length <= SHORT_TEXT && isAscii(bytes))
+    return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   try {
     return textDecoder.decode(bytes);
   } catch (cause) {
     throw new DecodeError('text is not valid UTF-8', { cause });
   }
+}
+
+function isAscii(bytes: Uint8Array): boolean {
+  for (let i = 0; i < bytes.length; i++) if ((bytes[i] as number) > 0x7f) return false;
+  return true;
 }
 
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
@@ -88,8 +99,9 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #size = 0;
 
-  constructor(initialSize = 256) {
-    this.#bytes = new Uint8Array(initialSize);
+  /** `room`: how many bytes are expected, or memory for them. */
+  constructor(room: number | Uint8Array = 256) {
+    this.#bytes = typeof room === 'number' ? new Uint8Array(room) : room;
   }
 
   get size(): number {
@@ -97,7 +109,7 @@ export class ByteWriter {
   }
 
   u8(value: number): this {
-    this.#reserve(1);
+    if (this.#size === this.#bytes.length) this.#reserve(1);
     this.#bytes[this.#size] = value;
     this.#size += 1;
     return this;
@@ -128,10 +140,8 @@ export class ByteWriter {
   }
 
   f64(value: number): this {
-    this.#reserve(8);
-    new DataView(this.#bytes.buffer).setFloat64(this.#size, value);
-    this.#size += 8;
-    return this;
+    float.setFloat64(0, value);
+    return this.u32(float.getUint32(0)).u32(float.getUint32(4));
   }
 
   /** LEB128, for safe non-negative integers. */
@@ -188,9 +198,9 @@ export class ByteWriter {
     return this.#bytes.slice(0, this.#size);
   }
 
-  /** What was written, not copied: nothing may be written after it. */
+  /** What was written, copied only where that is cheaper: nothing may be written after it. */
   take(): Uint8Array {
-    return this.#bytes.subarray(0, this.#size);
+    return this.#bytes.length <= HEAP_BYTES_MAX ? this.finish() : this.#bytes.subarray(0, this.#size);
   }
 
   #reserve(count: number): void {
@@ -218,10 +228,11 @@ export class ByteWriter {
 /** Every read checks the bounds and throws {@link DecodeError}; views it returns share the input's memory. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, at = 0) {
     this.#bytes = bytes;
+    this.#at = at;
   }
 
   get at(): number {
@@ -254,8 +265,10 @@ export class ByteReader {
   }
 
   f64(): number {
-    const { buffer, byteOffset } = this.#bytes;
-    return new DataView(buffer, byteOffset).getFloat64(this.#take(8));
+    const at = this.#take(8);
+    float.setUint32(0, this.#u32At(at));
+    float.setUint32(4, this.#u32At(at + 4));
+    return float.getFloat64(0);
   }
 
   /** Refuses values above 2^53 - 1. */

@@ -1,20 +1,11 @@
 /** CRC-32C (Castagnoli), slicing by eight. `123456789` gives e3069283. Not the polynomial of zlib. */
 
 const POLYNOMIAL = 0x82f63b78;
-const tables: readonly Uint32Array[] = buildTables();
+type Eight<T> = readonly [T, T, T, T, T, T, T, T];
+const [t0, t1, t2, t3, t4, t5, t6, t7] = buildTables() as readonly Uint32Array[] as Eight<Uint32Array>;
 
 /** The checksum of `bytes`, continuing from `seed` (the checksum of what came before; 0 at the start). */
 export function crc32c(bytes: Uint8Array, seed = 0): number {
-  const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as readonly [
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-    Uint32Array,
-  ];
   let crc = ~seed;
   let i = 0;
   const whole = bytes.length - (bytes.length % 8);

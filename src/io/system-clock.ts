@@ -3,17 +3,17 @@ import type { MonotonicMs } from '../base/machine.ts';
 import type { Clock } from '../model/ports/clock.ts';
 
 const TIMER_MS_MAX = 60_000;
-const STAYS_MS = 1;
 const LATENESSES_MAX = 2_000;
 
 export class SystemClock implements Clock {
   #timer: NodeJS.Timeout | undefined;
   #armedAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #wantedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #turn: () => void = () => {};
 
   monotonic(): MonotonicMs {
-    const [seconds, nanoseconds] = process.hrtime();
-    return seconds * 1_000 + nanoseconds / 1e6;
+    const time = process.hrtime();
+    return time[0] * 1_000 + time[1] / 1e6;
   }
 
   wall(): number {
@@ -22,12 +22,13 @@ export class SystemClock implements Clock {
 
   wakeAt(at: MonotonicMs, turn: () => void): void {
     this.#turn = turn;
+    this.#wantedAt = at;
     if (at === Number.POSITIVE_INFINITY) {
       this.#disarm();
       return;
     }
-    // A timer that fires slightly early stays: a new timer costs something, an early wake-up ten times as much.
-    if (this.#timer !== undefined && this.#armedAt <= at && at - this.#armedAt < STAYS_MS) return;
+    // An earlier timer stays, and sets the next: Node.js would wake up for it also if it were cleared.
+    if (this.#timer !== undefined && this.#armedAt <= at) return;
     this.#disarm();
     const delay = Math.min(TIMER_MS_MAX, Math.max(0, at - this.monotonic()));
     this.#armedAt = at;
@@ -50,11 +51,13 @@ export class SystemClock implements Clock {
 
   readonly #fire = (): void => {
     this.#timer = undefined;
-    this.#lateness = Math.max(0, this.monotonic() - this.#armedAt);
+    const now = this.monotonic();
+    this.#lateness = Math.max(0, now - this.#armedAt);
     this.#latenesses.push(this.#lateness);
     if (this.#latenesses.length > LATENESSES_MAX) this.#latenesses.shift();
     this.#armedAt = Number.POSITIVE_INFINITY;
-    this.#turn();
+    if (now < this.#wantedAt) this.wakeAt(this.#wantedAt, this.#turn);
+    else this.#turn();
   };
 
   #disarm(): void {

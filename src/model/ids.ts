@@ -54,7 +54,7 @@ export function isMemberId(text: string): text is MemberId {
 
 /** The node id inside a member id. */
 export function nodeIdOf(member: MemberId): NodeId {
-  return member.slice(0, member.lastIndexOf('@')) as NodeId;
+  return member.slice(0, member.indexOf('@')) as NodeId;
 }
 
 export function dataIdOf(member: MemberId): DataId {

@@ -108,7 +108,7 @@ export class EffectRunner implements Performer {
         );
         return;
       case 'sendPeer':
-        links.send(effect.to, effect.endpoint, effect.bytes, effect.when);
+        links.gather(effect.to, effect.endpoint, effect.bytes, effect.when);
         return;
       case 'persist':
       case 'saveSnapshot':
@@ -139,6 +139,10 @@ export class EffectRunner implements Performer {
       default:
         unreachable(effect);
     }
+  }
+
+  flush(): void {
+    this.#parts.links.flush();
   }
 
   #useStorage(effect: StorageEffect): void {

@@ -38,6 +38,8 @@ export type IoEffect = Exclude<
 
 export interface Performer {
   perform(effect: IoEffect): void;
+  /** All effects of a turn were given: sends what it has gathered. */
+  flush?(): void;
 }
 
 export class NodeLoop {
@@ -46,7 +48,7 @@ export class NodeLoop {
   readonly #watch: ClockWatch;
   readonly #performer: Performer;
   readonly #publish: (loop: NodeLoop) => void;
-  readonly #inbox: ClusterInput[] = [];
+  #inbox: ClusterInput[] = [];
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
   readonly #kvWaiting: Map<RequestId, (answer: KvAnswer) => void> = new Map();
@@ -253,8 +255,9 @@ export class NodeLoop {
       this.#performer.perform({ kind: 'stop', reason: `a turn of the node failed: ${what}`, exitCode: EXIT_BROKEN });
     }
     this.#isRunning = false;
+    this.#performer.flush?.();
     if (this.#hasToldClients) this.#endTurn();
-    for (const resolve of this.#turnWaiters.splice(0)) resolve();
+    if (this.#turnWaiters.length > 0) for (const resolve of this.#turnWaiters.splice(0)) resolve();
     if (this.#isStopped) return;
     if (this.#inbox.length > 0) this.#schedule();
     this.#clock.wakeAt(this.#nextDeadline, this.#onTimer);
@@ -263,7 +266,8 @@ export class NodeLoop {
   #run(): void {
     const effects: ClusterEffect[] = [];
     const jump = this.#watch.take();
-    const inputs = this.#inbox.splice(0);
+    const inputs = this.#inbox;
+    this.#inbox = [];
     if (jump > 0) inputs.unshift({ kind: 'clockJumped', byMs: jump });
     this.#kvRequests = undefined;
     this.watches.onTurnBegun();

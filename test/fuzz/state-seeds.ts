@@ -80,7 +80,7 @@ const ITEMS: readonly KvItem[] = [
 ];
 
 export function kvItems(): Uint8Array[] {
-  return ITEMS.map(encodeKvItem);
+  return ITEMS.map((item) => encodeKvItem(item));
 }
 
 export function kvBatches(): Uint8Array[] {

@@ -40,7 +40,7 @@ import { Violation } from './violation.ts';
 const FOLDER = '/disks/node';
 const MAY_ROT = /^\/disks\/node\/(?:wal\/|snap\/|CLUSTER$|IDENTITY$)/;
 /** As in io/storage/wal-worker.ts. */
-const SEAL_AFTER_MS = 5;
+const SEAL_AFTER_MS = 20;
 const LOOK_FOR_ROOM_MS = 1_000;
 /** So small that runs of seconds fill several. */
 const SEGMENT_BYTES: number = 64 * 1024;

@@ -32,11 +32,18 @@ export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, type RecoveredState, recoveredState } from './replica/recovered-state.ts';
 export { creationIn } from './replica/replicated-state.ts';
 
+/** While nothing but routine goes on, the parts look at each other this rarely: what the mere passing of time changes shows so much later. */
+const UPDATE_PARTS_MS = 250;
+
 export class Cluster {
   readonly #context: ClusterContext;
   /** The process before this one stopped between writing the id of its cluster and the first entry: it has promised nothing to anybody. */
   readonly #isLogMissing: boolean;
   #isStarted = false;
+  /** The next deadline of the parts that `#updateParts` drives, as of its last run. */
+  #partsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  /** Until then turns of mere routine do without `#updateParts`. */
+  #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
     this.#context = new ClusterContext(config, recovered, random);
@@ -70,23 +77,39 @@ export class Cluster {
     replica.tick(now, effects);
     kv.flushAnswers(effects);
     watches.tick(now, effects);
-    shardingDriver.tick(now, effects);
-    this.#updateParts(now, effects);
+    if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
+    if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
+    // The refresh may have gained or lost the lease.
+    if (!this.#isSteady(now)) this.#updateParts(now, effects);
+  }
+
+  #isSteady(now: MonotonicMs): boolean {
+    const { hasChanged, ownMember } = this.#context;
+    return !hasChanged && now < this.#steadyUntil && ownMember.replica.stopReason === undefined;
   }
 
   #nextDeadline(): MonotonicMs {
-    const { ownMember, livenessWatch, gossip, gracefulLeave, clusterIdentity, clusterJoin } = this.#context;
-    const { kv, watches, replica, shardingDriver, autopilot, permits, pauses } = ownMember;
-    let next = Math.min(
+    const { ownMember, livenessWatch, gossip } = this.#context;
+    const { kv, watches, replica, shardingDriver } = ownMember;
+    return Math.min(
       kv.nextDeadline(),
       watches.nextDeadline(),
       replica.nextDeadline(),
       shardingDriver.nextDeadline(),
+      livenessWatch.liveness.nextDeadline(),
+      gossip.nextDeadline(),
+      this.#partsDueAt,
+    );
+  }
+
+  #partsDeadline(): MonotonicMs {
+    const { ownMember, gossip, gracefulLeave, clusterIdentity, clusterJoin } = this.#context;
+    const { replica, autopilot, permits, pauses } = ownMember;
+    let next = Math.min(
       autopilot.nextDeadline(),
       permits.nextDeadline(),
       pauses.nextDeadline(),
-      livenessWatch.liveness.nextDeadline(),
-      gossip.nextDeadline(),
+      gossip.rememberAt,
       gracefulLeave.nextDeadline(),
     );
     if (clusterJoin.mayDecide) next = Math.min(next, clusterIdentity.nextDeadline());
@@ -185,6 +208,7 @@ export class Cluster {
   #onInput(input: ClusterInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, livenessWatch, ownMember, peers, clusterIdentity } = this.#context;
     const { replica, shardingDriver, kv } = ownMember;
+    if (!isRoutine(input)) this.#context.hasChanged = true;
     switch (input.kind) {
       case 'start':
         this.#start(input, now, effects);
@@ -325,6 +349,8 @@ export class Cluster {
   /** Each part looks at what has changed in the others. */
   #updateParts(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, startCheck, clusterJoin, gracefulLeave, livenessWatch, nodeState, shardHolds } = this.#context;
+    const { hasChanged } = this.#context;
+    this.#context.hasChanged = false;
     if (gracefulLeave.phase === undefined) {
       gossip.joinNext(now, effects);
       startCheck.evaluate(now, effects);
@@ -349,6 +375,10 @@ export class Cluster {
     const input = this.#stateInput(now);
     if (nodeState.evaluate(input, known.term, effects)) livenessWatch.refreshSoon();
     shardHolds.evaluate(input, effects);
+    this.#partsDueAt = this.#partsDeadline();
+    // After a change they look once more: some come before the part whose change concerns them.
+    const isSteady = !hasChanged && nodeState.state === 'Operational' && !this.#isFollowing;
+    this.#steadyUntil = isSteady ? Math.min(this.#partsDueAt, now + UPDATE_PARTS_MS) : Number.NEGATIVE_INFINITY;
   }
 
   /** A node of a cluster that is outside the Raft group, or finds no leader in it, gets the agreed state from a voter. */
@@ -374,4 +404,15 @@ export class Cluster {
     const isStarted = this.#isStarted && this.#context.startCheck.isOver;
     return inputOf(this.#context, { isStarted, holdsLease: now < this.mayServeUntil }, now);
   }
+}
+
+/** The parts that take these inputs report it themselves when one concerns others (`hasChanged`). */
+function isRoutine({ kind }: ClusterInput): boolean {
+  return (
+    kind === 'peerFrame' ||
+    kind === 'persisted' ||
+    kind === 'storeRequests' ||
+    kind === 'kvRequests' ||
+    kind === 'datagram'
+  );
 }

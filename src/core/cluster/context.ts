@@ -2,6 +2,7 @@
  * What the parts of a node share: its settings, and each other. A part takes the context when it is made and calls the other parts through
  * it, synchronously, within one step.
  */
+import { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { memberId, type RequestId } from '../../model/ids.ts';
@@ -49,6 +50,10 @@ export class ClusterContext {
   readonly shardHolds: ShardHolds;
   /** This node as a member of its cluster. Another object after it has left the cluster. */
   ownMember: OwnMember;
+  /** For messages and requests on their way; what is kept has memory of its own. */
+  readonly pool: BytePool = new BytePool();
+  /** More than heartbeats, leases and keys has happened in this turn: at its end each part looks at what has changed in the others. */
+  hasChanged = true;
   #lastRequestId = 0;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, random: Random) {

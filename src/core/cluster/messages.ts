@@ -171,7 +171,7 @@ export type ClusterEffect =
       readonly to: MemberId;
       readonly endpoint: Endpoint;
       readonly bytes: Uint8Array;
-      readonly when?: 'soon' | undefined;
+      readonly when?: 'soon' | undefined | undefined;
     }
   | { readonly kind: 'persist'; readonly batch: PersistBatch }
   | {

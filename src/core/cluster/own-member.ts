@@ -111,6 +111,7 @@ export class OwnMember {
   // What the replica reports.
 
   onRaftEvent(event: RaftEvent, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#context.hasChanged = true;
     this.#shardingDriver.onRaftEvent(event, now, effects);
     this.#context.livenessWatch.refreshSoon();
     if (event.kind === 'becameLeader' || event.kind === 'steppedDown') {
@@ -125,6 +126,7 @@ export class OwnMember {
 
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.kv.onRaftReply(requestId, outcome, now)) return;
+    this.#context.hasChanged = true;
     if (this.features.onRaftReply(requestId, outcome)) return;
     if (this.pauses.onRaftReply(requestId, outcome, now, effects)) return;
     if (this.autopilot.onRaftReply(requestId, outcome, now, effects)) return;
@@ -133,6 +135,7 @@ export class OwnMember {
 
   /** In the step that applied `entry`, before the next one is. */
   onCommand(entry: Entry, applied: Applied, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (applied.kind !== 'kv') this.#context.hasChanged = true;
     if (applied.kind === 'shard') this.#shardingDriver.onShardCommand(entry, applied.bytes, now, effects);
     else if (applied.kind === 'kv') this.kv.onReplies(entry, applied.replies, now);
     else if (applied.kind === 'permit') this.permits.onApplied(now, effects);
@@ -149,6 +152,7 @@ export class OwnMember {
 
   /** A snapshot has replaced the state through `index`; `shardImage` is what it says of the shards. */
   onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#context.hasChanged = true;
     this.#shardingDriver.step({ kind: 'imageInstalled', index, image: shardImage }, now, effects);
     this.kv.onSnapshot(index, now);
     this.#context.gossip.onRemovals(now, effects);

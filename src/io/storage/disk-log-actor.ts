@@ -77,7 +77,7 @@ export class LogActor {
     return this.#closed;
   }
 
-  /** The last batch could still be mistaken for a torn write: call `seal` after 5 ms without requests. */
+  /** The last batch could still be mistaken for a torn write: call `seal` after a short time without requests. */
   get wantsSeal(): boolean {
     return !this.#closed && this.#failure === undefined && !this.#wal.isSealed;
   }

@@ -4,6 +4,7 @@
  * and a second sync would wrongly succeed.
  */
 import { assert } from '../../base/assert.ts';
+import type { BytePool } from '../../base/byte-pool.ts';
 import type { ClusterId, LogIndex, Term } from '../../model/ids.ts';
 import { NO_INDEX } from '../../model/ids.ts';
 import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
@@ -45,7 +46,7 @@ export interface EncodedBatch {
   readonly commitHint: LogIndex | undefined;
 }
 
-export function encodePersistBatch(batch: PersistBatch): EncodedBatch {
+export function encodePersistBatch(batch: PersistBatch, pool?: BytePool): EncodedBatch {
   const records = recordsOf(batch);
   const runs: { first: LogIndex; count: number; term: Term }[] = [];
   for (const { index, term } of batch.entries ?? []) {
@@ -54,7 +55,7 @@ export function encodePersistBatch(batch: PersistBatch): EncodedBatch {
     else runs.push({ first: index, count: 1, term });
   }
   return {
-    payload: encodeRecords(records),
+    payload: encodeRecords(records, pool),
     recordCount: records.length,
     hardState: batch.hardState,
     truncateFrom: batch.truncateFrom,

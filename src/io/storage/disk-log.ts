@@ -3,6 +3,7 @@ import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { assert, present } from '../../base/assert.ts';
+import { BytePool, POOLED_BYTES_MAX } from '../../base/byte-pool.ts';
 import type { ClusterId } from '../../model/ids.ts';
 import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
@@ -12,6 +13,7 @@ import { StoreBrokenError, StoreClosedError } from './disk-errors.ts';
 import { errorOf } from './disk-log-messages.ts';
 import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { encodePersistBatch } from './disk-log-wal.ts';
+import { LogMailbox, type PackedReply } from './log-mailbox.ts';
 import { emptyStorageStats, recordSync } from './storage-stats.ts';
 import type { OwnStorageStats } from './storage-stats.ts';
 
@@ -39,6 +41,7 @@ export class DiskLog implements LogStore {
   readonly #stats: OwnStorageStats = emptyStorageStats();
   /** By request id, oldest first; limited by the number of uncommitted entries in the core. */
   readonly #waiting: Map<number, Waiting> = new Map();
+  readonly #pool: BytePool = new BytePool();
   #clusterId: ClusterId | undefined;
   #nextId = 1;
   #lastBatchSeq = Number.NEGATIVE_INFINITY;
@@ -108,8 +111,11 @@ export class DiskLog implements LogStore {
   persist(batch: PersistBatch): Promise<void> {
     assert(batch.batchSeq > this.#lastBatchSeq, 'batches come in order');
     this.#lastBatchSeq = batch.batchSeq;
-    const encoded = encodePersistBatch(batch);
-    return this.#ask((id) => ({ kind: 'persist', id, batch: encoded }), [encoded.payload]);
+    const encoded = encodePersistBatch(batch, this.#pool);
+    return this.#ask(
+      (id) => ({ kind: 'persist', id, batch: encoded }),
+      encoded.payload.length > POOLED_BYTES_MAX ? [encoded.payload] : [],
+    );
   }
 
   /** Rejects with {@link StorageFullError} when only the snapshot failed. */
@@ -209,15 +215,16 @@ export class DiskLog implements LogStore {
 function workerLink(opening: LogOpening): LogLink {
   // The extension is `.js` when compiled, `.ts` when run as source.
   const extension = extname(fileURLToPath(import.meta.url));
+  const mailbox = new LogMailbox();
   const worker = new Worker(new URL(`./wal-worker${extension}`, import.meta.url), {
-    workerData: opening,
+    workerData: { opening, memory: mailbox.memory },
     name: 'funknode-wal',
     // Flags of the embedding program, such as --input-type, may not work here.
     execArgv: [],
   });
   return {
-    post: (request, transfer) => worker.postMessage(request, transfer),
-    onReply: (listener) => worker.on('message', listener),
+    post: (request, transfer) => mailbox.post(request, () => worker.postMessage(request, transfer)),
+    onReply: (listener) => worker.on('message', (reply: PackedReply) => listener(mailbox.unpack(reply))),
     onGone: (listener) => {
       worker.on('error', (cause) =>
         listener(new StoreBrokenError(`the thread that writes the log failed: ${String(cause)}`, { cause })),

@@ -8,20 +8,22 @@ import { present } from '../../base/assert.ts';
 import { LogActor } from './disk-log-actor.ts';
 import { failureOf } from './disk-log-messages.ts';
 import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
+import { LogMailbox } from './log-mailbox.ts';
 import { SystemDisk } from './system-disk.ts';
 
-/** After this time without requests, a seal proves that the last batch is durable (raft.md 11.3). */
-const SEAL_AFTER_MS = 5;
+/** After this time without requests, a seal proves that the last batch is durable (raft.md 11.3). Longer than a leader gathers entries, or each sync would be followed by another. */
+const SEAL_AFTER_MS = 20;
 /** Interval of checks for free space on a full device. */
 const LOOK_FOR_ROOM_MS = 1_000;
 
-run(present(parentPort, 'this module is the body of a worker thread'), workerData as LogOpening);
+/** The thread blocks while it waits for requests. So often its event loop gets a turn, in which V8 frees memory; after so long without requests it waits there. */
+const YIELD_MS = 1_000;
 
-function run(port: MessagePort, opening: LogOpening): void {
-  const host = {
-    reply: (reply: LogReply) => port.postMessage(reply, transfersOf(reply)),
-    now: () => performance.now(),
-  };
+const { opening, memory } = workerData as { readonly opening: LogOpening; readonly memory: SharedArrayBuffer };
+void run(present(parentPort, 'this module is the body of a worker thread'), new LogMailbox(memory));
+
+async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
+  const host = { reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transfersOf(reply)), now };
   let actor: LogActor;
   try {
     actor = new LogActor(new SystemDisk(), opening, host);
@@ -30,52 +32,58 @@ function run(port: MessagePort, opening: LogOpening): void {
     port.close();
     return;
   }
-  let sealTimer: NodeJS.Timeout | undefined;
-  let roomTimer: NodeJS.Timeout | undefined;
-  let isMakingSpare = false;
+  const fromPort = (): LogRequest =>
+    present(receiveMessageOnPort(port), 'a request is sent before it is counted').message as LogRequest;
+  // Nothing else keeps the thread alive while it waits.
+  port.ref();
+  await serve(actor, mailbox, fromPort);
+  port.close();
+}
 
+async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRequest): Promise<void> {
+  let isQuiet = true;
+  let isMakingSpare = false;
+  let lookAt = 0;
+  let yieldAt = 0;
   /** Reads all waiting requests first, so that they are written together. */
   const work = (): void => {
     do {
-      for (let next = receiveMessageOnPort(port); next !== undefined; next = receiveMessageOnPort(port)) {
-        actor.submit(next.message as LogRequest);
+      for (let next = mailbox.take(fromPort); next !== undefined; next = mailbox.take(fromPort)) {
+        actor.submit(next);
+        isQuiet = false;
       }
     } while (actor.step());
-    if (actor.isClosed) {
-      clearInterval(roomTimer);
-      port.close();
-      return;
-    }
-    if (actor.room !== 'enough') roomTimer ??= setInterval(onLook, LOOK_FOR_ROOM_MS);
-    else roomTimer = void clearInterval(roomTimer);
-    if (actor.wantsSeal) {
-      if (sealTimer === undefined) sealTimer = setTimeout(onQuiet, SEAL_AFTER_MS);
-      else sealTimer.refresh();
-    }
   };
-  const onLook = (): void => {
-    actor.lookForRoom();
-    if (isMakingSpare) work();
-    else workOnSpare();
-  };
-  const onQuiet = (): void => {
-    actor.seal();
-    if (!isMakingSpare) workOnSpare();
-  };
-  const workOnSpare = (): void => {
-    work();
-    isMakingSpare = actor.stepSpare();
-    if (isMakingSpare) setImmediate(workOnSpare);
-  };
-  port.on('message', (request: LogRequest) => {
-    actor.submit(request);
-    work();
-  });
+  for (work(); !actor.isClosed; work()) {
+    const at = now();
+    const isShort = actor.room !== 'enough';
+    if (!isShort) lookAt = at + LOOK_FOR_ROOM_MS;
+    if (at >= yieldAt) {
+      yieldAt = at + YIELD_MS;
+      await new Promise((resolve) => setImmediate(resolve));
+    } else if (at >= lookAt) {
+      lookAt = at + LOOK_FOR_ROOM_MS;
+      actor.lookForRoom();
+      isMakingSpare = true;
+      isQuiet = false;
+    } else if (isMakingSpare) isMakingSpare = actor.stepSpare();
+    else if (!isQuiet) {
+      if (mailbox.wait(SEAL_AFTER_MS)) continue;
+      actor.seal();
+      isQuiet = true;
+      isMakingSpare = true;
+    } else if (isShort) mailbox.wait(lookAt - at);
+    else if (!mailbox.wait(YIELD_MS)) await mailbox.posted();
+  }
+}
+
+function now(): number {
+  return process.uptime() * 1_000;
 }
 
 /** The recovered log is transferred, not copied. */
-function transfersOf(reply: LogReply): ArrayBuffer[] {
-  if (reply.kind !== 'opened') return [];
+function transfersOf(reply: LogReply): ArrayBuffer[] | undefined {
+  if (reply.kind !== 'opened') return undefined;
   const buffers = new Set<ArrayBufferLike>(reply.recovered.entries.map(({ data }) => data.buffer));
   if (reply.recovered.snapshot !== undefined) buffers.add(reply.recovered.snapshot.bytes.buffer);
   return [...buffers].filter((buffer): buffer is ArrayBuffer => buffer instanceof ArrayBuffer);

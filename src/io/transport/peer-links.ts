@@ -2,6 +2,7 @@
  * Connections between nodes: one long-lived gRPC stream in each direction, since opening a call costs more than a thousand messages on it. It
  * carries frames, whose content is defined in wire/peer. Frames may be lost: a full or broken link drops them.
  */
+import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
 import { formatEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { NodeProof } from '../../model/identity.ts';
@@ -80,6 +81,8 @@ export class PeerLinks implements AsyncDisposable {
   readonly #links: Map<MemberId, Link> = new Map();
   readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
+  readonly #pool: BytePool = new BytePool();
+  #due: Link[] = [];
   #sweeper: NodeJS.Timeout | undefined;
   /** Runs while frames wait. */
   #waiter: NodeJS.Timeout | undefined;
@@ -167,8 +170,8 @@ export class PeerLinks implements AsyncDisposable {
     this.#local = { host: at.host, port: this.#listener.port };
   }
 
-  /** Frames to one peer keep their order. One that is sent `soon` leaves with the next one, or a little later. */
-  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
+  /** The frame leaves with {@link flush}; one for `soon` with the next frame to that peer, or a little later. Frames to one peer keep their order. */
+  gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined || link.stream.waitingBytes > QUEUED_BYTES_MAX) {
       this.#stats.messagesDropped += 1;
@@ -180,14 +183,36 @@ export class PeerLinks implements AsyncDisposable {
     this.#stats.messagesSent += 1;
     this.#stats.bytesSent += bytes.length;
     const isSmall = bytes.length <= GATHERED_FRAME_BYTES_MAX;
-    if (!isSmall || link.gathered.length >= BATCH_FRAMES_MAX) flush(link);
+    if (!isSmall || link.gathered.length >= BATCH_FRAMES_MAX) this.#flushLink(link);
     link.gathered.push(bytes);
-    if (!isSmall) flush(link);
+    if (!isSmall) this.#flushLink(link);
     else if (when === 'soon') this.#waiter ??= setTimeout(this.#sendWaiting, WAIT_MS);
     else if (!link.isFlushDue) {
       link.isFlushDue = true;
-      queueMicrotask(() => flush(link));
+      this.#due.push(link);
     }
+  }
+
+  /** For a single frame. */
+  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
+    this.gather(to, endpoint, bytes, when);
+    this.flush();
+  }
+
+  /** Sends what was gathered, one message to each peer. */
+  flush(): void {
+    if (this.#due.length === 0) return;
+    const due = this.#due;
+    this.#due = [];
+    for (const link of due) this.#flushLink(link);
+  }
+
+  #flushLink(link: Link): void {
+    const { gathered } = link;
+    link.isFlushDue = false;
+    if (gathered.length === 0) return;
+    link.gathered = [];
+    if (!link.isBroken) link.stream.send(encodePeerBatch(gathered, this.#pool));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -201,7 +226,7 @@ export class PeerLinks implements AsyncDisposable {
 
   readonly #sendWaiting = (): void => {
     this.#waiter = undefined;
-    for (const link of this.#links.values()) flush(link);
+    for (const link of this.#links.values()) this.#flushLink(link);
   };
 
   #linkTo(to: MemberId, endpoint: Endpoint): Link | undefined {
@@ -230,7 +255,7 @@ export class PeerLinks implements AsyncDisposable {
           next.stream.close();
           return;
         }
-        flush(link);
+        this.#flushLink(link);
         this.#links.set(peer, next);
         setTimeout(() => link.stream.close(), SILENT_MS).unref();
       });
@@ -341,13 +366,4 @@ export class PeerLinks implements AsyncDisposable {
 /** The last certificate of the chain that the node shows. */
 function authorityOf({ material: { certificate } }: TlsIdentity): string {
   return certificate.slice(certificate.lastIndexOf('-----BEGIN'));
-}
-
-/** In order. */
-function flush(link: Link): void {
-  const { gathered } = link;
-  link.isFlushDue = false;
-  if (gathered.length === 0) return;
-  link.gathered = [];
-  if (!link.isBroken) link.stream.send(encodePeerBatch(gathered));
 }

@@ -16,6 +16,7 @@ import {
   writeFrameHeader,
 } from '../../servers/grpc/http2/protocol.ts';
 import { type Outgoing, Sender } from '../../servers/grpc/sender.ts';
+import { readDirectly, writeDirectly } from '../../servers/grpc/socket-shortcuts.ts';
 import type { Unsent } from '../../servers/grpc/unsent.ts';
 
 const STREAM = 1;
@@ -55,7 +56,7 @@ export class PeerStream implements FrameSink, Outgoing {
     // 'close' follows every error.
     socket.on('error', () => undefined);
     socket.on('close', () => this.#end());
-    socket.on('data', (bytes: Buffer) => this.#receive(bytes));
+    readDirectly(socket, (bytes) => this.#receive(bytes));
     socket.write(opening(options));
   }
 
@@ -146,8 +147,9 @@ export class PeerStream implements FrameSink, Outgoing {
   }
 
   #flush(): void {
-    const pieces = this.#sender.output.take();
+    let pieces: readonly Uint8Array[] = this.#sender.output.take();
     if (pieces.length === 0 || !this.#socket.writable) return;
+    if (this.unsent === undefined) pieces = writeDirectly(this.#socket, pieces);
     if (pieces.length > 1) this.#socket.cork();
     for (const piece of pieces) this.#socket.write(piece, this.#onWritten);
     if (pieces.length > 1) this.#socket.uncork();

@@ -39,6 +39,7 @@ export class GrpcServer implements TransportHost {
   /** One for each connection that has not shown its protocol: closes it. */
   readonly #undecided: Set<() => void> = new Set();
   #withOutput: Transport[] = [];
+  #flushing: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
   #wakeAt = Number.POSITIVE_INFINITY;
   #onEmpty: (() => void) | undefined;
@@ -83,6 +84,8 @@ export class GrpcServer implements TransportHost {
 
   /** Writes all replies so far. The server does it once in each turn of the event loop; call it after a batch of replies to send them sooner. */
   flush(): void {
+    clearImmediate(this.#flushing);
+    this.#flushing = undefined;
     const transports = this.#withOutput;
     this.#withOutput = [];
     for (const transport of transports) transport.flush();
@@ -105,7 +108,7 @@ export class GrpcServer implements TransportHost {
   }
 
   onOutput(transport: Transport): void {
-    if (this.#withOutput.length === 0) setImmediate(() => this.flush());
+    if (this.#withOutput.length === 0) this.#flushing = setImmediate(() => this.flush());
     this.#withOutput.push(transport);
   }
 

@@ -2,6 +2,7 @@
 import type { Peer } from '../../model/access.ts';
 import type { Duplex } from 'node:stream';
 import { Connection, type ConnectionOptions } from './connection.ts';
+import { readDirectly, writeDirectly } from './socket-shortcuts.ts';
 
 /** More than this waits in the socket: the client does not read, and is not read either. */
 const READ_STOP_BYTES = 1_048_576;
@@ -41,7 +42,7 @@ export class Transport {
     });
     // 'close' follows every error.
     socket.on('error', () => undefined);
-    socket.on('data', (bytes: Buffer) => this.receive(bytes));
+    readDirectly(socket, (bytes) => this.receive(bytes));
     socket.on('close', () => {
       this.connection.cancelCalls();
       host.onClosed(this);
@@ -57,8 +58,11 @@ export class Transport {
 
   /** All that waits leaves in one write. */
   flush(): void {
-    const pieces = this.connection.sender.output.take();
     const socket = this.#socket;
+    const { sender } = this.connection;
+    let pieces: readonly Uint8Array[] = sender.output.take();
+    // What is unsent goes on when the stream reports a write.
+    if (sender.unsentBytes === 0 && socket.writable) pieces = writeDirectly(socket, pieces);
     if (pieces.length > 0 && socket.writable) {
       if (socket.writableLength === 0) this.#writtenAt = this.connection.sender.now;
       if (pieces.length > 1) socket.cork();

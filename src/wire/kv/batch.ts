@@ -3,6 +3,7 @@
  * its length, so that nodes that forward or collect requests need not decode them. Numbers are only ever added.
  */
 import { unreachable } from '../../base/assert.ts';
+import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { AuthChange } from '../../model/auth.ts';
@@ -65,8 +66,9 @@ export interface KvBatch {
   readonly items: readonly KvItem[];
 }
 
-export function encodeKvItem(item: KvItem): Uint8Array {
-  const out = new ByteWriter(sizeOf(item));
+export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
+  const size = sizeOf(item);
+  const out = new ByteWriter(pool?.take(size) ?? size);
   switch (item.kind) {
     case 'mutate':
       if (item.session === undefined) out.u8(MUTATE);

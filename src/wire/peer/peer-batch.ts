@@ -2,6 +2,7 @@
  * All frames that one turn of the event loop sends to a peer are sent as one message of the stream, since the cost of a message hardly depends on
  * its size. A single frame is sent as it is. A batch begins with a byte that no frame begins with; each frame in it has its length in front.
  */
+import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 
@@ -9,14 +10,14 @@ const BATCH = 0xb0;
 /** More than one turn sends to a peer. The limit keeps a hostile peer from packing a million frames into a few megabytes. */
 export const BATCH_FRAMES_MAX = 256;
 
-export function encodePeerBatch(frames: readonly Uint8Array[]): Uint8Array {
+export function encodePeerBatch(frames: readonly Uint8Array[], pool?: BytePool): Uint8Array {
   const [first] = frames;
   if (frames.length === 1 && first !== undefined) return first;
   let bytes = 1;
   for (const frame of frames) bytes += frame.length + 5;
-  const writer = new ByteWriter(bytes).u8(BATCH);
+  const writer = new ByteWriter(pool?.take(bytes) ?? bytes).u8(BATCH);
   for (const frame of frames) writer.blob(frame);
-  return writer.finish();
+  return writer.take();
 }
 
 /** The frames of one message. The bytes after a wrong length, or after the last allowed frame, are returned as one frame, which then fails to decode. */

@@ -21,11 +21,14 @@ const ENTRIES_MAX = 10_000;
 const PIECES_MAX = 65_536;
 const VERSION = 1;
 
-export interface PeerFrame {
+export interface Envelope {
   /** Empty while the sender belongs to no cluster (only `describe` may be sent so). */
   readonly clusterId: ClusterId | undefined;
   readonly from: MemberId;
   readonly to: MemberId;
+}
+
+export interface PeerFrame extends Envelope {
   readonly message: PeerMessage;
 }
 
@@ -148,41 +151,44 @@ export type PeerResponse =
   | { readonly kind: 'tooOld'; readonly since: string };
 
 export function encodePeerFrame(frame: PeerFrame): Uint8Array {
-  const out = new ByteWriter(sizeOf(frame.message));
-  out
-    .u8(VERSION)
-    .text(frame.clusterId ?? '')
-    .text(frame.from)
-    .text(frame.to);
+  const out = new ByteWriter().raw(encodeEnvelope(frame));
   writeMessage(out, frame.message);
   return out.take();
-}
-
-/** Enough for most, so that what they carry is copied once. */
-function sizeOf(message: PeerMessage): number {
-  const envelope = 192;
-  if (message.kind === 'raft') return envelope + message.bytes.length;
-  if (message.kind !== 'kvRequests') return envelope;
-  return message.asks.reduce(
-    (sum, { request }) => sum + 64 + (request.kind === 'item' ? request.item.length : 0),
-    envelope,
-  );
 }
 
 /** Throws {@link DecodeError}; the caller counts it. */
 export function decodePeerFrame(bytes: Uint8Array): PeerFrame {
   const reader = new ByteReader(bytes);
+  return readFrame(readEnvelope(reader), reader);
+}
+
+export function encodeEnvelope({ clusterId, from, to }: Envelope): Uint8Array {
+  return new ByteWriter()
+    .u8(VERSION)
+    .text(clusterId ?? '')
+    .text(from)
+    .text(to)
+    .finish();
+}
+
+export function readEnvelope(reader: ByteReader): Envelope {
   const version = reader.u8();
   if (version !== VERSION) throw new DecodeError(`peer frame version ${version} is unknown`);
-  const clusterId = readOptionalId(reader, isClusterId);
-  const from = readId(reader, isMemberId);
-  const to = readId(reader, isMemberId);
+  return {
+    clusterId: readOptionalId(reader, isClusterId),
+    from: readId(reader, isMemberId),
+    to: readId(reader, isMemberId),
+  };
+}
+
+/** Reads what follows the envelope. */
+export function readFrame({ clusterId, from, to }: Envelope, reader: ByteReader): PeerFrame {
   const message = readMessage(reader);
   reader.end();
   return { clusterId, from, to, message };
 }
 
-function writeMessage(out: ByteWriter, message: PeerMessage): void {
+export function writeMessage(out: ByteWriter, message: PeerMessage): void {
   switch (message.kind) {
     case 'raft':
       out.u8(1).blob(message.bytes);

@@ -5,6 +5,7 @@
  *   record = bodySize u32 | type u8 | flags u8 | reserved u16 | body
  */
 import { assert } from '../../base/assert.ts';
+import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isMemberId } from '../../model/ids.ts';
@@ -64,15 +65,15 @@ export function recordsOf(batch: PersistBatch): LogRecord[] {
   return records;
 }
 
-export function encodeRecords(records: readonly LogRecord[]): Uint8Array {
+export function encodeRecords(records: readonly LogRecord[], pool?: BytePool): Uint8Array {
   let sizeHint = 0;
   for (const record of records) sizeHint += record.kind === 'entry' ? entrySize(record.entry) + 32 : 192;
-  const writer = new ByteWriter(sizeHint);
+  const writer = new ByteWriter(pool?.take(sizeHint) ?? sizeHint);
   for (const record of records) {
     if (record.kind === 'entry') writeEntryRecord(writer, record.entry);
     else writeRecord(writer, TYPE_NUMBERS[record.kind], encodeBody(record));
   }
-  return writer.finish();
+  return writer.take();
 }
 
 /** Exactly `count` records and nothing after them; entry data are views of `payload`. */
@@ -143,7 +144,7 @@ function varintSize(value: number): number {
 }
 
 function encodeBody(record: Exclude<LogRecord, { kind: 'entry' }>): Uint8Array {
-  const writer = new ByteWriter(128);
+  const writer = new ByteWriter(64);
   switch (record.kind) {
     case 'hardState':
       writeHardState(writer, record.hardState);

@@ -3,6 +3,7 @@
  * Kind numbers are only ever added. The envelope around a message names sender, receiver and cluster. raft.md section 2.
  */
 import { unreachable } from '../../base/assert.ts';
+import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
@@ -82,8 +83,12 @@ const KIND_NUMBERS = {
   readIndexResp: 12,
 } as const satisfies Readonly<Record<RaftMessage['kind'], number>>;
 
-export function encodeRaftMessage(message: RaftMessage): Uint8Array {
-  const writer = new ByteWriter(sizeOf(message)).u8(FORMAT).u8(KIND_NUMBERS[message.kind]).varint(message.term);
+export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
+  const size = sizeOf(message);
+  const writer = new ByteWriter(pool?.take(size) ?? size)
+    .u8(FORMAT)
+    .u8(KIND_NUMBERS[message.kind])
+    .varint(message.term);
   switch (message.kind) {
     case 'preVoteReq':
       writeLogId(writer.varint(message.nextTerm), message.lastLog);

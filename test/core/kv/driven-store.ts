@@ -35,7 +35,11 @@ export class DrivenStore {
 
   applyAll(items: readonly KvItem[], timeMs = 1_000): KvReply[] {
     const out = new ByteWriter();
-    writeKvBatch(out, timeMs, items.map(encodeKvItem));
+    writeKvBatch(
+      out,
+      timeMs,
+      items.map((item) => encodeKvItem(item)),
+    );
     this.#index += 1;
     const replies = this.kv.apply(this.#index as LogIndex, TERM, decodeKvBatch(out.finish()));
     this.#see(this.kv.watchers.take());

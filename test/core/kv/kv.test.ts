@@ -24,7 +24,11 @@ class Log {
 
   apply(items: readonly KvItem[], timeMs = 1_000, term: Term = TERM): KvReply[] {
     const out = new ByteWriter();
-    writeKvBatch(out, timeMs, items.map(encodeKvItem));
+    writeKvBatch(
+      out,
+      timeMs,
+      items.map((item) => encodeKvItem(item)),
+    );
     this.index += 1;
     return this.kv.apply(this.index as LogIndex, term, decodeKvBatch(out.finish()));
   }

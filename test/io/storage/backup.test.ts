@@ -45,7 +45,10 @@ function sample(asked: readonly KvItem[] = []): Backup {
   const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
   const log = logOfNewCluster(memberId(N1, '0123456789abcdef' as DataId), creation);
   const { index, term } = log.entries.at(-1) as Entry;
-  const data = encodeKvCommand(1_700_000_000_000, asked.map(encodeKvItem));
+  const data = encodeKvCommand(
+    1_700_000_000_000,
+    asked.map((item) => encodeKvItem(item)),
+  );
   const written: Entry[] = asked.length === 0 ? [] : [{ index: (index + 1) as LogIndex, term, kind: 'command', data }];
   const copy = copyOfLog({ ...log, entries: [...log.entries, ...written] }, CLUSTER);
   assert.ok(copy !== undefined);

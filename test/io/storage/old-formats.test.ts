@@ -92,7 +92,11 @@ const KV_ITEMS: readonly KvItem[] = [
 
 function kvBatch(): Uint8Array {
   const out = new ByteWriter();
-  writeKvBatch(out, 1_700_000_000_000, KV_ITEMS.map(encodeKvItem));
+  writeKvBatch(
+    out,
+    1_700_000_000_000,
+    KV_ITEMS.map((item) => encodeKvItem(item)),
+  );
   return out.finish();
 }
 

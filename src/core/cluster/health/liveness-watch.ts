@@ -26,6 +26,7 @@ export class LivenessWatch {
   /** Members, roles or the configuration have changed: choose again in this turn. */
   refreshSoon(): void {
     this.#isStale = true;
+    this.#context.hasChanged = true;
   }
 
   /** A message of that member has come by another way: it lives. */
@@ -40,6 +41,7 @@ export class LivenessWatch {
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (now < this.liveness.nextDeadline()) return;
     const out: LivenessEffect[] = [];
     this.liveness.tick(now, out);
     this.#perform(out, now, effects);

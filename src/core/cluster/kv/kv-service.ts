@@ -131,7 +131,7 @@ export class KvService {
 
   #readStoreRequest(request: Exclude<StoreRequest, { kind: 'hash' }>): CarriedStoreRequest | string {
     try {
-      return carriedStoreRequest(request, this.#leases.ttlMin, this.#context.random);
+      return carriedStoreRequest(request, this.#leases.ttlMin, this.#context);
     } catch (error) {
       return `the request cannot be written: ${error instanceof Error ? error.message : String(error)}`;
     }

@@ -1,5 +1,6 @@
 /** Requests of clients of etcd in the form in which nodes and the log carry them. */
 import { unreachable } from '../../../base/assert.ts';
+import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
 import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
 import type { StoreRequest, StoreResult } from '../../../model/store-request.ts';
@@ -9,6 +10,7 @@ import { LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
 import type { CarriedRequest } from '../../../wire/kv/request.ts';
 import { isReadOnly, problemOfRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
+import type { ClusterContext } from '../context.ts';
 
 export interface CarriedStoreRequest {
   readonly request: CarriedRequest;
@@ -22,14 +24,14 @@ const DONE: StoreResult = { kind: 'done' };
 export function carriedStoreRequest(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
-  random: Random,
+  { random, pool }: Pick<ClusterContext, 'random' | 'pool'>,
 ): CarriedStoreRequest | string {
   switch (request.kind) {
     case 'store': {
       const { operation } = request;
       const problem = problemOfRequest(operation);
       if (problem !== undefined) return problem;
-      return { request: isReadOnly(operation) ? request : itemOf({ kind: 'store', operation }) };
+      return { request: isReadOnly(operation) ? request : itemOf({ kind: 'store', operation }, pool) };
     }
     case 'compact':
       return { request: itemOf({ kind: 'compact', revision: asRevision(request.revision) }), done: DONE };
@@ -54,8 +56,8 @@ export function carriedStoreRequest(
   }
 }
 
-function itemOf(item: KvItem): CarriedRequest {
-  return { kind: 'item', item: encodeKvItem(item) };
+function itemOf(item: KvItem, pool?: BytePool): CarriedRequest {
+  return { kind: 'item', item: encodeKvItem(item, pool) };
 }
 
 /** Clients may ask for a negative one, which is compacted as 0 is. */

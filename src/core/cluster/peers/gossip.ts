@@ -29,6 +29,8 @@ export class Gossip {
   readonly #requests: Set<RequestId> = new Set();
   readonly #endpoints: EndpointChanges = new EndpointChanges();
   readonly removed: RemovedMembers;
+  /** The next deadline of Serf, which only its inputs and ticks change. Undefined after an input: a tick must follow. */
+  #serfDueAt: MonotonicMs | undefined;
   #leaving: RequestId | undefined;
   #rememberAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -40,17 +42,25 @@ export class Gossip {
   step(input: SerfInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const out: SerfEffect[] = [];
     this.#context.serf.step(input, now, out);
+    this.#serfDueAt = undefined;
     this.#perform(out, now, effects);
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#serfDueAt !== undefined && now < this.#serfDueAt) return;
     const out: SerfEffect[] = [];
     this.#context.serf.tick(now, out);
+    this.#serfDueAt = this.#context.serf.nextDeadline();
     this.#perform(out, now, effects);
   }
 
   nextDeadline(): MonotonicMs {
-    return Math.min(this.#context.serf.nextDeadline(), this.#rememberAt);
+    return this.#serfDueAt ?? this.#context.serf.nextDeadline();
+  }
+
+  /** When {@link rememberPeers} is wanted. */
+  get rememberAt(): MonotonicMs {
+    return this.#rememberAt;
   }
 
   /** Publishes changes of this node's tags; undefined removes one. */
@@ -108,6 +118,7 @@ export class Gossip {
 
   #perform(out: readonly SerfEffect[], now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const effect of out) {
+      if (effect.kind !== 'sendDatagram') this.#context.hasChanged = true;
       if (effect.kind === 'sendDatagram') effects.push({ ...effect, channel: 'gossip' });
       else if (effect.kind === 'reply') this.#onReply(effect.requestId, effect.outcome, now, effects);
       else if (effect.kind === 'notify') this.#onEvent(effect.event, now, effects);

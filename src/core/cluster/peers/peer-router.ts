@@ -6,13 +6,8 @@
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
-import {
-  decodePeerFrame,
-  encodePeerFrame,
-  type PeerFrame,
-  type PeerMessage,
-  type PeerResponse,
-} from '../../../wire/peer/peer-message.ts';
+import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
+import type { PeerFrame, PeerMessage, PeerResponse } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
@@ -21,6 +16,7 @@ import { wrongSender } from './sender-rights.ts';
 
 export class PeerRouter {
   readonly #context: ClusterContext;
+  readonly #codec: FrameCodec = new FrameCodec();
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -32,19 +28,13 @@ export class PeerRouter {
     const endpoint = this.#context.peers.raftEndpoint(to);
     if (endpoint === undefined) return;
     const { self, replica } = this.#context.ownMember;
-    const bytes = encodePeerFrame({
+    const bytes = this.#codec.encode({
       clusterId: replica.clusterId,
       from: self,
       to,
       message,
     });
-    effects.push({
-      kind: 'sendPeer',
-      to,
-      endpoint,
-      bytes,
-      ...(when && { when }),
-    });
+    effects.push({ kind: 'sendPeer', to, endpoint, bytes, when });
   }
 
   /** To the Raft member that a node is now, as gossip knows it. */
@@ -62,7 +52,7 @@ export class PeerRouter {
     if (startCheck.isWaiting) return;
     let frame: PeerFrame;
     try {
-      frame = decodePeerFrame(bytes);
+      frame = this.#codec.decode(bytes);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       drop('peer', 'malformed frame', effects);
@@ -86,6 +76,7 @@ export class PeerRouter {
     const { replica, shardingDriver, kv } = this.#context.ownMember;
     const { message, from } = frame;
     const isOurs = frame.clusterId !== undefined && frame.clusterId === replica.clusterId;
+    if (!isOurs || !isRoutine(message)) this.#context.hasChanged = true;
     if (message.kind === 'request') this.#onRequest(frame, message, now, effects);
     else if (message.kind === 'response') this.#onResponse(from, message.answer, now, effects);
     else if (!isOurs || (isForRaft(message) && replica.raft === undefined)) this.#onForeign(frame, effects);
@@ -163,6 +154,11 @@ export class PeerRouter {
       );
     }
   }
+}
+
+/** Their parts report it themselves when one of them concerns others. */
+function isRoutine({ kind }: PeerMessage): boolean {
+  return kind === 'raft' || kind === 'lease' || kind === 'kvRequests' || kind === 'kvAnswers' || kind === 'follow';
 }
 
 /** Messages that only a member of the Raft group can take. */

@@ -97,6 +97,8 @@ export class Peers {
   /** Set while the machine has lost the address of this node: what to tell the operator. */
   addressLost: string | undefined;
   #peers: Peer[] | undefined;
+  /** By node id, and by member id, which has an `@`. */
+  #index: ReadonlyMap<NodeId | MemberId, Peer> | undefined;
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
   #isSearchOver = false;
   #rejoinAt: MonotonicMs = 0;
@@ -113,6 +115,7 @@ export class Peers {
   /** To be called after each change of Serf's members. */
   membersChanged(): void {
     this.#peers = undefined;
+    this.#index = undefined;
     this.#traits = undefined;
   }
 
@@ -130,8 +133,9 @@ export class Peers {
     return this.all().filter((peer) => peer.isAlive);
   }
 
-  peer(node: NodeId): Peer | undefined {
-    return this.all().find((peer) => peer.node === node);
+  peer(id: NodeId | MemberId): Peer | undefined {
+    this.#index ??= new Map(this.all().flatMap((peer) => [peer.node, peer.member].map((key) => [key, peer] as const)));
+    return this.#index.get(id);
   }
 
   /** Alive, and not suspected of being dead. */
@@ -148,8 +152,7 @@ export class Peers {
 
   /** Undefined when gossip does not know that member, or knows its node under another data id. */
   raftEndpoint(member: MemberId): Endpoint | undefined {
-    const peer = this.peer(nodeIdOf(member));
-    return peer?.member === member ? peer.raft : undefined;
+    return this.peer(member)?.raft;
   }
 
   /** The nodes that one outside the group may follow: voters by the given configuration, and all that may be voters. */
@@ -339,8 +342,7 @@ export class Peers {
    * at once instead of at the next regular push/pull.
    */
   onHeardFrom(member: MemberId, now: MonotonicMs): void {
-    const peer = this.peer(nodeIdOf(member));
-    if (peer?.member === member && peer.isAlive) return;
+    if (this.peer(member)?.isAlive === true) return;
     if (this.#isTableOld) return;
     this.#isTableOld = true;
     this.#compareAt = Math.max(this.#compareAt, now);

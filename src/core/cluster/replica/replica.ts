@@ -346,7 +346,7 @@ export class Replica {
         this.messagesSent += 1;
         this.#context.router.send(
           effect.to,
-          { kind: 'raft', bytes: encodeRaftMessage(effect.message) },
+          { kind: 'raft', bytes: encodeRaftMessage(effect.message, this.#context.pool) },
           effects,
           effect.when,
         );

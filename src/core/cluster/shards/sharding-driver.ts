@@ -339,6 +339,7 @@ export class ShardingDriver {
         notify({ ...effect, kind: 'shardsStarted' }, effects);
         return;
       case 'notify':
+        this.#context.hasChanged = true;
         this.#onEvent(effect.event, now, effects);
         return;
       default:

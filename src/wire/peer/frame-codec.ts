@@ -1,0 +1,83 @@
+/** Writes and reads the frames of one node. Their envelopes hardly ever change and are most of a heartbeat, so each is encoded and checked once. */
+import { BytePool } from '../../base/byte-pool.ts';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import type { MemberId } from '../../model/ids.ts';
+import {
+  encodeEnvelope,
+  type Envelope,
+  type PeerFrame,
+  type PeerMessage,
+  readEnvelope,
+  readFrame,
+  writeMessage,
+} from './peer-message.ts';
+
+/** In each direction. With more, all are forgotten. */
+const ENVELOPES_MAX = 4_096;
+/** Cluster, sender and receiver. */
+const IDS = 3;
+
+interface Known {
+  readonly envelope: Envelope;
+  readonly bytes: Uint8Array;
+}
+
+export class FrameCodec {
+  readonly #pool: BytePool = new BytePool();
+  /** By receiver. */
+  readonly #written: Map<MemberId, Known> = new Map();
+  /** By {@link hashOf}. */
+  readonly #read: Map<number, Known> = new Map();
+
+  encode({ clusterId, from, to, message }: PeerFrame): Uint8Array {
+    let known = this.#written.get(to);
+    if (known?.envelope.from !== from || known.envelope.clusterId !== clusterId) {
+      const envelope = { clusterId, from, to };
+      known = remember(this.#written, to, { envelope, bytes: encodeEnvelope(envelope) });
+    }
+    const out = new ByteWriter(this.#pool.take(known.bytes.length + sizeOf(message))).raw(known.bytes);
+    writeMessage(out, message);
+    return out.take();
+  }
+
+  /** Throws `DecodeError`. */
+  decode(bytes: Uint8Array): PeerFrame {
+    const hash = hashOf(bytes);
+    let known = this.#read.get(hash);
+    if (known === undefined || !startsWith(bytes, known.bytes)) {
+      const reader = new ByteReader(bytes);
+      const envelope = readEnvelope(reader);
+      known = remember(this.#read, hash, { envelope, bytes: new Uint8Array(bytes.subarray(0, reader.at)) });
+    }
+    return readFrame(known.envelope, new ByteReader(bytes, known.bytes.length));
+  }
+}
+
+function remember<Key>(all: Map<Key, Known>, key: Key, known: Known): Known {
+  if (all.size >= ENVELOPES_MAX) all.clear();
+  all.set(key, known);
+  return known;
+}
+
+/** Of the last bytes of the ids, which are random. Each id has its length in front. */
+function hashOf(frame: Uint8Array): number {
+  let hash = 0;
+  for (let id = 0, end = 1; id < IDS; id++) {
+    end += 1 + (frame[end] ?? 0);
+    for (let at = end - 4; at < end; at++) hash = (hash * 61 + (frame[at] ?? 0)) & 0xff_ffff;
+  }
+  return hash;
+}
+
+function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
+  for (let i = 0; i < start.length; i++) if (bytes[i] !== start[i]) return false;
+  return true;
+}
+
+/** Enough for most, so that what they carry is copied once. */
+function sizeOf(message: PeerMessage): number {
+  if (message.kind === 'raft') return 8 + message.bytes.length;
+  if (message.kind === 'kvAnswers') return 64 * message.answers.length;
+  if (message.kind !== 'kvRequests') return 128;
+  return message.asks.reduce((sum, { request }) => sum + 64 + (request.kind === 'item' ? request.item.length : 0), 8);
+}

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ClusterId, MemberId } from '../../src/model/ids.ts';
+import { decoded } from '../../src/wire/decoded.ts';
+import { FrameCodec } from '../../src/wire/peer/frame-codec.ts';
+import { decodePeerFrame, encodePeerFrame, type PeerFrame } from '../../src/wire/peer/peer-message.ts';
+
+/** The ids differ in their first character only, so all have one hash. */
+function frameOf(i: number): PeerFrame {
+  return {
+    clusterId: i % 7 === 6 ? undefined : (`${(i >> 2) % 2}${'c'.repeat(21)}` as ClusterId),
+    from: `${(i >> 3) % 3}@0123456789abcdef` as MemberId,
+    to: `${i % 2}@fedcba9876543210` as MemberId,
+    message: { kind: 'raft', bytes: new Uint8Array(i * 37).fill(i) },
+  };
+}
+
+describe('a codec that remembers envelopes', () => {
+  it('writes and reads as one that does not, and leaves earlier frames as they were', () => {
+    const codec = new FrameCodec();
+    const frames = Array.from({ length: 200 }, (_, i) => frameOf(i));
+    const written = frames.map((frame) => codec.encode(frame));
+    assert.deepEqual(written, frames.map(encodePeerFrame));
+    assert.deepEqual(
+      written.map((bytes) => codec.decode(bytes)),
+      frames,
+    );
+  });
+
+  it('takes no changed or shortened frame for a known one', () => {
+    const codec = new FrameCodec();
+    const whole = encodePeerFrame(frameOf(1));
+    for (const [at, byte] of whole.entries())
+      for (const bytes of [whole.slice(0, at), whole.with(at, byte ^ 1), whole.with(at, 0x20)]) {
+        codec.decode(whole);
+        assert.deepEqual(
+          decoded(() => codec.decode(bytes)),
+          decoded(() => decodePeerFrame(bytes)),
+        );
+      }
+  });
+});
