@@ -2,7 +2,7 @@
  * The API of etcd as etcd 3.4 and as funknode serve it: three nodes each with fsync on, in turns, with the same lean client, whose own cost is a few
  * microseconds for a call. `1` is one connection to the leader, `many` one for each client, over all three nodes.
  * `--only secured`: a funknode cluster without TLS, and a secured one.
- * Each first serves `--warm` seconds of calls, as V8 compiles only what has run for a while.
+ * Each first serves every kind of call for `--warm` seconds from one client, and as long from many, as V8 compiles only what has run for a while.
  * `node dist/bench/etcd-api.js --seconds 2 --rounds 3`, with `TMPDIR=/dev/shm` where others use the disk.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -44,6 +44,7 @@ const words = wordsOf({
   only: { choices: ['both', 'funknode', 'etcd', 'secured'] },
   ops: { choices: ['both', 'put', 'get'] },
   least: { fallback: 1, least: 1, most: 256 },
+  most: { fallback: 256, least: 1, most: 256 },
 });
 
 interface Cell {
@@ -112,9 +113,10 @@ await inOwnNetwork(async () => {
   if (words.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
   const ops = OPS.filter(({ name }) => words.ops === 'both' || words.ops === name);
   for (const server of words.warm > 0 ? servers : [])
-    for (const op of ops) await measure(server, { op, clients: 1, connections: 1 }, words.warm / ops.length);
+    for (const op of ops)
+      for (const clients of [64, 1]) await measure(server, { op, clients, connections: clients }, words.warm);
   for (const op of ops)
-    for (const [clients, connections] of SHAPES.filter(([count]) => count >= words.least)) {
+    for (const [clients, connections] of SHAPES.filter(([count]) => count >= words.least && count <= words.most)) {
       const figures = servers.map((): Figures[] => []);
       for (let round = 0; round < words.rounds; round++)
         for (const [at, server] of servers.entries())

@@ -1,12 +1,13 @@
 /**
  * Idle: the processor time, memory and network traffic of every node of a settled cluster without requests, by role.
- * `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`; `--nodes 10` is 5 voters and 5 non-voters.
+ * `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`; `--nodes 10` is 5 voters and 5 non-voters. With `--peers yes` other programs idle at the same time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lastWords, startCluster, whenSettled } from './lib/cluster.ts';
 import type { Funknode } from './lib/funknode.ts';
+import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
-import { endAll, type Use } from './lib/program.ts';
+import { endAll, type Program, type Use } from './lib/program.ts';
 import { load, medianOf, print, printHead } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
@@ -19,6 +20,7 @@ const words = wordsOf({
   // Until garbage of the start is collected and the first exchanges are over. V8 compiles for some minutes.
   after: { fallback: 10, least: 1, most: 3_600 },
   'gossip-only': { fallback: 0, least: 0, most: 25 },
+  peers: { choices: ['no', 'yes'] },
 });
 
 /** Counters that only rise, per second. */
@@ -44,6 +46,7 @@ async function main(): Promise<void> {
   const kinds = { voters, nonVoters: words.nodes - voters, nonMembers: words['gossip-only'] };
   const told = `${voters} voters, ${kinds.nonVoters} non-voters, ${kinds.nonMembers} gossip only`;
   printHead(`idle: ${told}, ${words.seconds} s, ${words.after} s after the cluster has formed`);
+  const peers = words.peers === 'yes' ? await startIdlePeers() : [];
   const nodes = startCluster(`idle-${process.pid}`, kinds);
   const owners = nodes.slice(0, words.nodes);
   const leader = await whenSettled(owners, { owners, voters, ms: FORM_MS });
@@ -54,9 +57,13 @@ async function main(): Promise<void> {
     if (index >= voters) return 'non-voter';
     return nodes[index]?.id === leader ? 'leader' : 'voter';
   };
+  print(
+    `RSS before anybody has asked for metrics: ${nodes.map((node, index) => `${roleOf(index)} ${node.use().rssMiB.toFixed(1)}`).join(', ')} MiB`,
+  );
   const before = await Promise.all(nodes.map(sampleAfterMetrics));
   const trafficBefore = loopbackTraffic();
-  await sleep(words.seconds * 1_000);
+  const peerLines = await Promise.all([...peers].map(([name, programs]) => measurePeer(name, programs)));
+  if (peerLines.length === 0) await sleep(words.seconds * 1_000);
   const traffic = loopbackTraffic();
   // Processor time is read first, so that it does not include the reading of the metrics.
   const uses = nodes.map((node) => ({ at: performance.now(), use: node.use() }));
@@ -66,13 +73,26 @@ async function main(): Promise<void> {
     const indexes = nodes.map((_, index) => index).filter((index) => roleOf(index) === role);
     if (indexes.length > 0) printRole(role, indexes, before, after);
   }
-  if (isOwnNetwork) {
+  for (const line of peerLines) print(line);
+  if (isOwnNetwork && peerLines.length === 0) {
     const bytes = (traffic.bytes - trafficBefore.bytes) / words.seconds / nodes.length;
     const packets = (traffic.packets - trafficBefore.packets) / words.seconds / nodes.length;
     print(`on the wire, sent per node: ${bytes.toFixed(0)} bytes/s, ${packets.toFixed(1)} packets/s (all protocols)`);
   }
   print(`# load at the end ${load()}`);
   await endAll();
+}
+
+/** The busiest process first, which is the leader where there is one. */
+async function measurePeer(name: string, programs: readonly Program[]): Promise<string> {
+  const before = programs.map((program) => program.use().cpuMs);
+  await sleep(words.seconds * 1_000);
+  const uses = programs.map((program, index) => {
+    const { cpuMs, rssMiB } = program.use();
+    return { percent: (cpuMs - (before[index] as number)) / words.seconds / 10, rssMiB };
+  });
+  uses.sort((a, b) => b.percent - a.percent);
+  return `${name}: ${uses.map(({ percent, rssMiB }) => `${percent.toFixed(2)} %, ${rssMiB.toFixed(0)} MiB`).join('; ')}`;
 }
 
 async function sampleAfterMetrics(node: Funknode): Promise<Sample> {
