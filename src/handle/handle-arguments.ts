@@ -12,6 +12,19 @@ const routingReport: Check = fields({
   waiting: number,
   connections: number,
   waits: fields({ sum: number, count, counts: listOf(count) }),
+  troubles: optional(
+    listOf(
+      fields({
+        service: text,
+        destination: text,
+        waits: count,
+        waitedMs: number,
+        retries: count,
+        errors: count,
+        lastError: text,
+      }),
+    ),
+  ),
 });
 
 /** The methods that answer with a value, not with a promise. */

@@ -1,4 +1,5 @@
 /** Statistics of every part of a node, read at scrape time. Counters only rise; all durations are milliseconds. */
+import type { DestinationTrouble } from './destination-troubles.ts';
 import type { KvStats } from './kv.ts';
 
 export interface SwimStats {
@@ -138,6 +139,8 @@ export interface ShardingStats {
   grantsRefused: number;
   renewalsSent: number;
   leaseLosses: number;
+  /** When the lease of this node last became longer, in monotonic milliseconds; absent before the first one. */
+  leaseRenewedAt?: number;
   holdersGone: number;
   acknowledgementsOverdue: number;
 }
@@ -212,6 +215,8 @@ export interface RoutingStats {
   readonly connections: number;
   /** In seconds. */
   readonly waits: RoundTrips;
+  /** The same waits, retries and refusals by destination; absent for none. */
+  readonly troubles?: readonly DestinationTrouble[];
 }
 
 export interface NodeStats {

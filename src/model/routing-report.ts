@@ -1,4 +1,6 @@
 /** The counts of an application's router since its last report; the node adds them up. */
+import type { DestinationTrouble } from './destination-troubles.ts';
+
 export interface RoutingReport {
   /** `ep.<service>` without `ep.`. */
   readonly service: string;
@@ -13,6 +15,8 @@ export interface RoutingReport {
   readonly connections: number;
   /** Waiting times in seconds, of requests that waited. `counts` per bucket of {@link ROUTING_WAIT_BOUNDS}, not cumulative. */
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };
+  /** The same waits, retries and refusals by destination; absent for none. */
+  readonly troubles?: readonly DestinationTrouble[];
 }
 
 /** Upper bounds in seconds. A hand-over of shards takes hundredths, an expiring lease about one. */

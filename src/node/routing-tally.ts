@@ -1,4 +1,5 @@
 /** Sums of the reports of the application's routers, with a bounded number of rows. */
+import { DestinationTroubles } from '../model/destination-troubles.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
 
@@ -13,6 +14,7 @@ export class RoutingTally {
   readonly #requests: Map<string, Counted<{ service: string; destination: string; method: string }>> = new Map();
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
+  readonly #troubles: DestinationTroubles = new DestinationTroubles();
   #waitSum = 0;
   #waitCount = 0;
   #retries = 0;
@@ -33,6 +35,7 @@ export class RoutingTally {
         rowsMax: REFUSALS_MAX,
         count,
       });
+    for (const trouble of report.troubles ?? []) this.#troubles.add(trouble);
     this.#retries += report.retries;
     this.#waiting += report.waiting;
     this.#connections += report.connections;
@@ -48,6 +51,7 @@ export class RoutingTally {
       below += this.#waitCounts[at] ?? 0;
       return { le, count: below };
     });
+    const troubles = this.#troubles.rows();
     return {
       requests: [...this.#requests.values()].map((row) => ({ ...row })),
       refusals: [...this.#refusals.values()].map((row) => ({ ...row })),
@@ -55,6 +59,7 @@ export class RoutingTally {
       waiting: this.#waiting,
       connections: this.#connections,
       waits: { sum: this.#waitSum, count: this.#waitCount, buckets },
+      ...(troubles.length > 0 && { troubles }),
     };
   }
 }

@@ -452,7 +452,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #noteLease(now: number, effects: ShardingEffect[]): void {
-    this.#leaseUntil = this.#lease.until;
+    const { until } = this.#lease;
+    if (until > this.#leaseUntil) this.#stats.leaseRenewedAt = now;
+    this.#leaseUntil = until;
     const hasLease = now < this.#leaseUntil;
     if (hasLease === this.#hasLease) return;
     this.#hasLease = hasLease;

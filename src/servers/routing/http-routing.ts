@@ -152,7 +152,7 @@ export class HttpRouting implements Disposable {
     try {
       return await this.#bring(head, ask);
     } catch (error) {
-      if (error instanceof RouteError) this.#router.counts.onRefused(error.reason);
+      if (error instanceof RouteError) this.#router.counts.onRefused(error.reason, error.destination);
       ask.trace?.ends({ error: error instanceof RouteError ? error.reason : 'abandoned' });
       throw error;
     }
@@ -177,7 +177,7 @@ export class HttpRouting implements Disposable {
           return { kind: 'answered', away: placed, answer };
         }
         answer.message.resume();
-        router.counts.onRetried();
+        router.counts.onRetried(placed.owner);
         trace?.isRefused(reason, placed);
         ask = repeated(ask, map);
         await router.pause(ask, placed, repeatPauseMs(repeats), reason);

@@ -79,16 +79,24 @@ export function askOwner(router: ShardRouter, away: Away, asked: OwnerRequest): 
       settled();
       resolve({ kind: 'upgrade', message, socket, head });
     });
-    request.on('close', () => reject(new RouteError('broken', `the connection to ${address} broke`)));
+    request.on('close', () =>
+      reject(new RouteError('broken', `the connection to ${address} broke`, { destination: away.owner })),
+    );
     request.on('error', (cause) => {
       settled();
       if (asked.signal.aborted) reject(new RouteAbandonedError('the caller has gone'));
       else if (!isSent) reject(new OwnerUnreachableError(`${address} does not answer`, REDIAL_MS, { cause }));
       else if (hasTimedOut)
-        reject(new RouteError('timeout', `${away.owner} did not answer in ${asked.answerTimeoutMs} ms`, { cause }));
+        reject(
+          new RouteError('timeout', `${away.owner} did not answer in ${asked.answerTimeoutMs} ms`, {
+            cause,
+            destination: away.owner,
+          }),
+        );
       else
         reject(
           new RouteError('broken', `the connection to ${away.owner} broke; the request may have taken effect`, {
+            destination: away.owner,
             cause,
           }),
         );

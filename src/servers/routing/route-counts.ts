@@ -2,6 +2,7 @@
  * Counters of a router, reported to the node about once a second while they change. The node serves the metrics, possibly in another thread, and a
  * scrape must not wait for a busy application.
  */
+import { DestinationTroubles } from '../../model/destination-troubles.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/routing-report.ts';
 import type { RouteReason } from './route-headers.ts';
 
@@ -21,6 +22,7 @@ export class RouteCounts implements Disposable {
   readonly #tell: (report: RoutingReport) => void;
   #rows: Map<string, Row> = new Map();
   #refusals: Map<RouteReason, number> = new Map();
+  #troubles: DestinationTroubles = new DestinationTroubles();
   #retries = 0;
   #waiting = 0;
   #connections = 0;
@@ -48,12 +50,16 @@ export class RouteCounts implements Disposable {
     this.#reportSoon();
   }
 
-  onRefused(reason: RouteReason): void {
+  /** `destination`, here and below: empty if the owner is not known. */
+  onRefused(reason: RouteReason, destination: string = ''): void {
+    // A caller that has asked to be told the owner has got what it wanted.
+    if (reason !== 'moved') this.#troubles.add({ service: this.#service, destination, errors: 1, lastError: reason });
     this.#refusals.set(reason, (this.#refusals.get(reason) ?? 0) + 1);
     this.#reportSoon();
   }
 
-  onRetried(): void {
+  onRetried(destination: string = ''): void {
+    this.#troubles.add({ service: this.#service, destination, retries: 1 });
     this.#retries += 1;
     this.#reportSoon();
   }
@@ -63,7 +69,8 @@ export class RouteCounts implements Disposable {
     this.#reportSoon();
   }
 
-  onWaited(ms: number): void {
+  onWaited(ms: number, destination: string = ''): void {
+    this.#troubles.add({ service: this.#service, destination, waits: 1, waitedMs: ms });
     const seconds = ms / 1_000;
     this.#waits.sum += seconds;
     this.#waits.count += 1;
@@ -101,7 +108,9 @@ export class RouteCounts implements Disposable {
       waiting: this.#waiting - this.#toldWaiting,
       connections: this.#connections - this.#toldConnections,
       waits: this.#waits,
+      troubles: this.#troubles.rows(),
     });
+    this.#troubles = new DestinationTroubles();
     this.#rows = new Map();
     this.#refusals = new Map();
     this.#retries = 0;

@@ -17,11 +17,18 @@ export class RouteError extends FunkError {
   readonly code = 'FUNK_ROUTE';
   readonly reason: RouteReason;
   readonly known: KnownOwner | undefined;
+  /** The node that the request was meant for, if that is known. It is counted by it, and not told to the caller. */
+  readonly destination?: string | undefined;
 
-  constructor(reason: RouteReason, message: string, options: ErrorOptions & { readonly known?: KnownOwner } = {}) {
+  constructor(
+    reason: RouteReason,
+    message: string,
+    options: ErrorOptions & { readonly known?: KnownOwner; readonly destination?: string | undefined } = {},
+  ) {
     super(message, options);
     this.reason = reason;
     this.known = options.known;
+    this.destination = options.destination ?? options.known?.owner;
   }
 }
 

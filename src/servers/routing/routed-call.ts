@@ -344,13 +344,16 @@ export class RoutedCall extends ServerInterceptingCall {
     const answer = readRouteAnswer((name) => status.metadata.get(name)[0]?.toString());
     const isElsewhere = isBare && isForAnotherNode(answer.reason);
     if ((how === 'unsent' || isElsewhere) && this.#isRepeatable && !this.#hasSentMetadata) {
-      this.#host.router.counts.onRetried();
+      this.#host.router.counts.onRetried(away.owner);
       this.#trace?.isRefused(answer.reason ?? 'unreachable', away);
       void this.#bring(repeated(ask, answer.map), away, answer.reason);
       return;
     }
     if (how === 'answered') this.#finish(status);
-    else this.#refuse(new RouteError(how === 'unsent' ? 'unreachable' : 'broken', status.details));
+    else
+      this.#refuse(
+        new RouteError(how === 'unsent' ? 'unreachable' : 'broken', status.details, { destination: away.owner }),
+      );
   }
 
   #forwarded(away: Away): Metadata {
@@ -373,7 +376,7 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   #refuse(error: RouteError): void {
-    this.#host.router.counts.onRefused(error.reason);
+    this.#host.router.counts.onRefused(error.reason, error.destination);
     const metadata = new Metadata();
     for (const [name, value] of Object.entries(refusalHeaders(error))) metadata.set(name, value);
     this.#finish({

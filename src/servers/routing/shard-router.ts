@@ -241,14 +241,15 @@ export class ShardRouter implements Disposable {
   /** Until something changes, or `atMostMs` have passed, or `attempt` is settled. Rejects: RouteError, RouteAbandonedError. */
   async #wait(ask: RouteAsk, options: Wait): Promise<void> {
     const since = this.now();
-    ask.trace?.waits(options.cause ?? options.reason, this.#ownerOf(options.shard));
+    const awaited = this.#ownerOf(options.shard);
+    ask.trace?.waits(options.cause ?? options.reason, awaited);
     this.counts.onWaiting(1);
     try {
-      await this.#inQueue(ask, options);
+      await this.#inQueue(ask, options, awaited.owner);
       if (this.#isOver) throw stopping();
     } finally {
       this.counts.onWaiting(-1);
-      this.counts.onWaited(this.now() - since);
+      this.counts.onWaited(this.now() - since, awaited.owner);
     }
   }
 
@@ -258,12 +259,16 @@ export class ShardRouter implements Disposable {
     return { shard, owner: map.owners[map.ownerOf[shard] as number]?.node, epoch: map.epochs[shard] };
   }
 
-  #inQueue({ until, signal, bytes }: RouteAsk, { reason, message, attempt, atMostMs }: Wait): Promise<void> {
+  #inQueue(
+    { until, signal, bytes }: RouteAsk,
+    { reason, message, attempt, atMostMs }: Wait,
+    destination: string | undefined,
+  ): Promise<void> {
     const leftMs = until - this.now();
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(abandoned());
       if (this.#isOver) return reject(stopping());
-      if (leftMs <= 0) return reject(new RouteError(reason, message));
+      if (leftMs <= 0) return reject(new RouteError(reason, message, { destination }));
       const isLast = atMostMs === undefined || leftMs <= atMostMs;
       const settle = (error?: Error): void => {
         remove?.();
@@ -274,11 +279,13 @@ export class ShardRouter implements Disposable {
       const onAbort = (): void => settle(abandoned());
       const remove = this.#queue.add(
         isLast ? leftMs : atMostMs,
-        (isLate) => settle(isLate && isLast ? new RouteError(reason, message) : undefined),
+        (isLate) => settle(isLate && isLast ? new RouteError(reason, message, { destination }) : undefined),
         bytes,
       );
       if (remove === undefined)
-        return reject(new RouteError('queue-full', `${this.#queue.size} requests are waiting already`));
+        return reject(
+          new RouteError('queue-full', `${this.#queue.size} requests are waiting already`, { destination }),
+        );
       signal.addEventListener('abort', onAbort, { once: true });
       attempt?.then(
         () => settle(),

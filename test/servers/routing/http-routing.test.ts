@@ -12,6 +12,7 @@ import {
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { RoutingTally } from '../../../src/node/routing-tally.ts';
 import type { Ownership } from '../../../src/model/shard-map.ts';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routing/http-routing.ts';
 import * as headers from '../../../src/servers/routing/route-headers.ts';
@@ -395,6 +396,29 @@ describe('routing of HTTP requests', () => {
     const refused = await n1.fetch(new Request('http://shop/x'));
     assert.equal(refused.status, 400);
     assert.equal(((await refused.json()) as { code: string }).code, 'FUNK_ROUTE');
+  });
+
+  it('counts waits and errors by the owner that a request was meant for', async () => {
+    n2.kill();
+    const asked = ask('/1', { method: 'POST', body: 'x' });
+    await until(() => n1.router.waiting === 1);
+    await n2.restart();
+    await asked;
+    n2.handle = () => n2.kill();
+    await ask('/1', { method: 'POST', body: 'x' });
+    await ask('/x');
+    n1.router.close();
+    const tally = new RoutingTally();
+    for (const report of cluster.handle('n1').reports) tally.add(report);
+    assert.deepEqual(
+      tally
+        .stats()
+        .troubles?.map(({ destination, waits, errors, lastError }) => [destination, waits > 0, errors, lastError]),
+      [
+        ['n2', true, 1, 'broken'],
+        ['', false, 1, 'bad-key'],
+      ],
+    );
   });
 
   it('counts by destination and method', async () => {
