@@ -1,5 +1,5 @@
 /**
- * What open pages of the console cost the node that serves them. A browser shows the overview of a voter in every second of `--rounds` pairs of
+ * What open pages of the console cost the node that serves them. A browser shows a `--view` of a voter in every second of `--rounds` pairs of
  * `--seconds`; its own processes are not counted. With several pages the cost stands out from that of the cluster.
  * `node dist/bench/console.js --pages 10 --rounds 5 --seconds 60`.
  */
@@ -18,6 +18,8 @@ const QUIET_MS = 20_000;
 
 const words = wordsOf({
   pages: { fallback: 10, least: 1, most: 40 },
+  view: { choices: ['overview', 'members'] },
+  nodes: { fallback: 3, least: 3, most: 30 },
   rounds: { fallback: 5, least: 1, most: 100 },
   seconds: { fallback: 60, least: 5, most: 3_600 },
 });
@@ -42,11 +44,11 @@ async function costOf(node: Funknode): Promise<Cost> {
 
 async function main(): Promise<void> {
   printHead(
-    `console: ${words.pages} pages at a voter of 3, ${words.rounds} rounds of ${words.seconds} s without and with it`,
+    `console: ${words.pages} pages (${words.view}) at a voter of ${words.nodes} nodes, ${words.rounds} rounds of ${words.seconds} s without and with it`,
   );
-  const nodes = startCluster(`console-${process.pid}`, { voters: 3 });
+  const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonVoters: words.nodes - 3 });
   // By their log lines: a question to the management port would load what the page may need, too.
-  const formed = await whenOperational(nodes, 3, FORM_MS);
+  const formed = await whenOperational(nodes, words.nodes, FORM_MS);
   const node = nodes.find(({ id, standing }) => id !== standing.leader);
   if (formed === undefined || node === undefined) throw new Error(`did not form\n${lastWords(nodes)}`);
   const browser = await startChromium();
@@ -76,8 +78,8 @@ async function openPage(browser: Browser, node: Funknode): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1200, height: 800 } });
   context.setDefaultTimeout(FORM_MS);
   const page = await context.newPage();
-  await page.goto(`http://${node.endpoint('ep.http')}/`);
-  await page.locator('canvas').waitFor();
+  await page.goto(`http://${node.endpoint('ep.http')}/#/${words.view}`);
+  await page.locator('canvas, .scroll').waitFor();
   return page;
 }
 

@@ -2,7 +2,14 @@
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
-import { type ClusterFacts, factsOfTags, findingsOf, type Severity, spareVoters } from '../../src/model/verdict.ts';
+import {
+  type ClusterFacts,
+  DOUBT_MS,
+  factsOfTags,
+  findingsOf,
+  type Severity,
+  spareVoters,
+} from '../../src/model/verdict.ts';
 import { colors } from './colors.ts';
 import { durationText } from './durations.ts';
 import { printable } from './output.ts';
@@ -26,6 +33,8 @@ export class TopState {
   readonly #members: Map<string, ClusterMember> = new Map();
   readonly #shards: Map<string, number> = new Map();
   readonly #happenings: string[] = [];
+  /** Who has lost all shards, and when. */
+  readonly #bare: Map<string, number> = new Map();
   #narrator: WatchNarrator = new WatchNarrator();
   #status: NodeStatus | undefined;
   #heardAt = 0;
@@ -58,8 +67,11 @@ export class TopState {
         this.#members.delete(change.name);
         break;
       case 'shardMap':
+        for (const [node, since] of this.#bare) if (at - since >= DOUBT_MS) this.#bare.delete(node);
+        for (const node of this.#shards.keys()) this.#bare.set(node, at);
         this.#shards.clear();
         for (const { nodeId, shardCount } of change.shardMap.owners) this.#shards.set(nodeId, shardCount);
+        for (const node of this.#shards.keys()) this.#bare.delete(node);
         break;
       case 'synced':
         this.#isSynced = true;
@@ -97,6 +109,8 @@ export class TopState {
         status: serfState as MemberStatus | '',
         isVoter: raftState === 'Voter',
         ...factsOfTags((tag) => tags[tag]),
+        ...(serfState === 'alive' &&
+          at - (this.#bare.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
       })),
       shardCount: status.shardCount,
       unserved: [...this.#shards].reduce((sum, [node, count]) => (isThere(node) ? sum : sum + count), 0),

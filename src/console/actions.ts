@@ -45,7 +45,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
           },
         ]
       : []),
-    ...(isAlive && shards === 0
+    ...(isAlive && shards === 0 && role !== 'non-member' && role !== 'serf agent'
       ? [
           {
             name: 'Undrain',

@@ -2,6 +2,7 @@
 import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { Picture } from './picture.ts';
+import type { KnownVitals, Vitals } from './vitals.ts';
 
 export interface MemberRow {
   readonly name: string;
@@ -16,7 +17,21 @@ export interface MemberRow {
   readonly tags: Readonly<Record<string, string>>;
 }
 
-export type Column = 'name' | 'status' | 'role' | 'zone' | 'service' | 'address' | 'shards' | 'since';
+type RowColumn = 'name' | 'status' | 'role' | 'zone' | 'service' | 'address' | 'shards' | 'since';
+type VitalsColumn = 'version' | 'lease' | 'delay' | 'room';
+export type Column = RowColumn | VitalsColumn;
+
+/** What a column of vitals is sorted by. */
+const ORDER_OF: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
+  version: ({ version }) => version.replace(/\d+/g, (digits) => digits.padStart(8, '0')),
+  lease: ({ holdsLease, leaseAgeMs }) => (holdsLease === false ? Number.POSITIVE_INFINITY : leaseAgeMs),
+  delay: ({ loopDelayMs }) => loopDelayMs,
+  room: ({ freeBytes }) => freeBytes,
+};
+
+export function isOfVitals(column: Column): column is VitalsColumn {
+  return column in ORDER_OF;
+}
 
 export function rowsOf(picture: Picture): readonly MemberRow[] {
   const { members, map, node } = picture;
@@ -25,7 +40,7 @@ export function rowsOf(picture: Picture): readonly MemberRow[] {
   const learners = new Set(node.learners);
   return members.map((member) => ({
     name: member.name,
-    status: member.status,
+    status: node.silent.includes(member.name) ? 'silent' : member.status,
     role: roleOf(member, { leader: node.leader, voters, learners }),
     zone: member.tags[TAG_ZONE] ?? '',
     service: member.tags[TAG_SERVICE_NAME] ?? '',
@@ -58,7 +73,7 @@ export function filtered(rows: readonly MemberRow[], text: string): readonly Mem
   return tests.length === 0 ? rows : rows.filter((row) => tests.every((test) => test(row)));
 }
 
-const COLUMNS: readonly Column[] = ['name', 'status', 'role', 'zone', 'service', 'address'];
+const COLUMNS: readonly RowColumn[] = ['name', 'status', 'role', 'zone', 'service', 'address'];
 
 function testOf(word: string): (row: MemberRow) => boolean {
   if (word.startsWith('-') && word.length > 1) {
@@ -74,13 +89,21 @@ function testOf(word: string): (row: MemberRow) => boolean {
   return (row) => COLUMNS.some((one) => String(row[one]).toLowerCase().includes(word));
 }
 
+/** Rows without a value come last, in both directions. */
 export function sorted(
   rows: readonly MemberRow[],
   { column, isDown }: { readonly column: Column; readonly isDown: boolean },
+  known?: KnownVitals,
 ): readonly MemberRow[] {
   const sign = isDown ? -1 : 1;
+  const valueOf = (row: MemberRow): string | number | undefined => {
+    if (!isOfVitals(column)) return row[column];
+    const vitals = known?.get(row.name);
+    return vitals ? ORDER_OF[column](vitals) : undefined;
+  };
   return [...rows].sort((a, b) => {
-    const [x, y] = [a[column], b[column]];
+    const [x, y] = [valueOf(a), valueOf(b)];
+    if (x === undefined || y === undefined) return Number(x === undefined) - Number(y === undefined);
     return (x === y ? (a.name < b.name ? -1 : 1) : x < y ? -1 : 1) * sign;
   });
 }

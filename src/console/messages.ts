@@ -32,6 +32,8 @@ export interface NodePart {
   readonly leader: string;
   readonly voters: readonly string[];
   readonly learners: readonly string[];
+  /** Members that do not answer this node, while gossip still takes them for alive. */
+  readonly silent: readonly string[];
   readonly holdsLease: boolean;
   readonly isMoving: boolean;
   readonly waiting: {
@@ -45,8 +47,6 @@ export interface NodePart {
   readonly pauses: readonly { readonly holder: string; readonly reason: string; readonly endsAt: number }[];
   /** What operators have set about who gets which shards; null on a node without a replica. */
   readonly settings: SettingsPart | null;
-  /** Features of the log that nodes of older versions hold back. */
-  readonly lagging: readonly { readonly feature: string; readonly since: string; readonly nodes: readonly string[] }[];
   /** `endsAt`: milliseconds since 1970. */
   readonly certificate: { readonly endsAt: number; readonly isOverdue: boolean } | null;
 }

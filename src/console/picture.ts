@@ -1,5 +1,5 @@
 /** The cluster as the page knows it at one instant. Immutable: the page keeps older ones to look back. */
-import { type ClusterFacts, factsOfTags } from '../model/verdict.ts';
+import { type ClusterFacts, DOUBT_MS, factsOfTags } from '../model/verdict.ts';
 import { NO_STANDBY } from '../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, PictureMessage, SettingsPart } from './messages.ts';
 
@@ -13,10 +13,9 @@ export interface Picture {
   readonly map: ShardPicture | undefined;
   /** Who has lost all shards, and when by the node's clock. */
   readonly bare: ReadonlyMap<string, number>;
+  /** Who has led before the present leader, while the page was open; empty for nobody. */
+  readonly formerLeader: string;
 }
-
-/** Gossip takes some seconds to be sure that a member is dead. */
-const DOUBT_MS = 15_000;
 
 export interface ShardPicture extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'standbys'> {
   readonly ownerOf: Uint16Array;
@@ -41,7 +40,17 @@ export function withMessage(before: Picture | undefined, message: PictureMessage
   const { now, wall } = message;
   const map = message.map === undefined ? old?.map : message.map === null ? undefined : shardPicture(message.map);
   const bare = old?.map === undefined || map === undefined || map === old.map ? old?.bare : bareSince(old, map, now);
-  return { now, wall, node, members: withMembers(old?.members ?? [], message), map, bare: bare ?? new Map() };
+  const led = old?.node.leader ?? '';
+  const formerLeader = led === '' || led === node.leader ? (old?.formerLeader ?? '') : led;
+  return {
+    now,
+    wall,
+    node,
+    formerLeader,
+    members: withMembers(old?.members ?? [], message),
+    map,
+    bare: bare ?? new Map(),
+  };
 }
 
 function bareSince({ map: old, bare }: Picture, map: ShardPicture, now: number): ReadonlyMap<string, number> {
@@ -105,7 +114,11 @@ export function loadsOf(map: ShardPicture, costs: SettingsPart['costs']): readon
   return loads.map((load) => (mean === 0 ? 0 : load / mean));
 }
 
-export function factsOf({ node, members, map, bare, now, wall }: Picture): ClusterFacts {
+export function factsOf(picture: Picture): ClusterFacts {
+  const { node, map, bare, formerLeader, now, wall } = picture;
+  const members = picture.members.map((member) =>
+    node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
+  );
   const voters = new Set(node.voters);
   const known = new Map(members.map((member) => [member.name, member]));
   const unknownVoters = node.voters.filter((name) => !known.has(name));
@@ -115,6 +128,7 @@ export function factsOf({ node, members, map, bare, now, wall }: Picture): Clust
     state: node.state,
     stateForMs: now - node.stateSince,
     leader: node.leader,
+    formerLeader,
     members: [
       ...members.map(({ name, status, tags }) => ({
         name,

@@ -1,4 +1,5 @@
-/** How many requests go where, by the counters of two moments. */
+/** How many requests go where, and how they fare, by the counters of two moments. */
+import type { DestinationTrouble } from '../model/destination-troubles.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 
 export interface RoutingSample {
@@ -7,32 +8,42 @@ export interface RoutingSample {
   readonly stats: RoutingStats;
 }
 
-export interface Flow {
-  readonly service: string;
-  readonly destination: string;
-  /** Since the node started. */
+/** Since the node started. */
+interface Totals extends DestinationTrouble {
   readonly count: number;
-  readonly perSecond: number;
 }
 
-/** The largest first. Methods are counted together. */
+export interface Flow extends Totals {
+  /** Undefined until there are two moments. */
+  readonly perSecond: number | undefined;
+  readonly errorsPerSecond: number | undefined;
+}
+
+const NOTHING = { count: 0, waits: 0, waitedMs: 0, retries: 0, errors: 0, lastError: '' } as const;
+
+/** Those that fail now first, then by name, so that rows keep their place. Methods are counted together. */
 export function flowsBetween(before: RoutingSample | undefined, after: RoutingSample): readonly Flow[] {
-  const old = before === undefined ? undefined : countsOf(before.stats);
+  const old = before === undefined ? undefined : totalsOf(before.stats);
   const seconds = before === undefined ? 0 : (after.at - before.at) / 1_000;
-  return [...countsOf(after.stats)]
-    .map(([key, count]) => {
-      const [service = '', destination = ''] = key.split('\n');
-      const added = count - (old?.get(key) ?? 0);
-      return { service, destination, count, perSecond: old === undefined || seconds <= 0 ? 0 : added / seconds };
+  // Counters begin anew with their node.
+  const rateOf = (added: number): number | undefined => (seconds <= 0 || added < 0 ? undefined : added / seconds);
+  return [...totalsOf(after.stats)]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, totals]) => {
+      const { count, errors } = old?.get(key) ?? NOTHING;
+      return { ...totals, perSecond: rateOf(totals.count - count), errorsPerSecond: rateOf(totals.errors - errors) };
     })
-    .sort((a, b) => b.count - a.count);
+    .sort((a, b) => Math.sign(b.errorsPerSecond ?? 0) - Math.sign(a.errorsPerSecond ?? 0));
 }
 
-function countsOf({ requests }: RoutingStats): Map<string, number> {
-  const counts = new Map<string, number>();
+function totalsOf({ requests, troubles = [] }: RoutingStats): Map<string, Totals> {
+  const totals = new Map<string, Totals>(
+    troubles.map((row) => [`${row.service}\n${row.destination}`, { ...row, count: 0 }]),
+  );
   for (const { service, destination, count } of requests) {
     const key = `${service}\n${destination}`;
-    counts.set(key, (counts.get(key) ?? 0) + count);
+    const old = totals.get(key) ?? { ...NOTHING, service, destination };
+    totals.set(key, { ...old, count: old.count + count });
   }
-  return counts;
+  return totals;
 }

@@ -24,6 +24,10 @@ export function countText(count: number): string {
   return COUNT.format(count);
 }
 
+export function msText(ms: number): string {
+  return `${ms < 10 ? ms.toFixed(1) : countText(Math.round(ms))} ms`;
+}
+
 /** `14:05:09`, in the time of the reader. */
 export function clockText(at: number): string {
   const date = new Date(at);

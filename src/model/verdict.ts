@@ -34,6 +34,8 @@ export interface ClusterFacts {
   readonly stateForMs: number;
   /** Empty while none is known. */
   readonly leader: string;
+  /** Who has led before, if that was seen. */
+  readonly formerLeader?: string;
   readonly members: readonly FactsOfMember[];
   readonly shardCount: number;
   /** Shards whose owner is not alive. */
@@ -53,6 +55,9 @@ export interface ClusterFacts {
   /** Of voluntary moves; absent or empty for none. */
   readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
 }
+
+/** Gossip takes some seconds to be sure that a member is dead. */
+export const DOUBT_MS = 15_000;
 
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
 /** Names in one sentence. */
@@ -96,8 +101,8 @@ export function spareVoters({ members }: Pick<ClusterFacts, 'members'>): number 
   return Math.floor((voters.length - 1) / 2) - voters.filter(isDown).length;
 }
 
-function isDown({ status, isDoubtful }: FactsOfMember): boolean {
-  return isDoubtful === true || (status !== 'alive' && status !== 'leaving');
+function isDown({ status }: FactsOfMember): boolean {
+  return status !== 'alive' && status !== 'leaving';
 }
 
 function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
@@ -142,18 +147,23 @@ function shardFindings({ unserved, shardCount, leader, isMoving }: ClusterFacts)
 
 function voterFindings(facts: ClusterFacts): Finding[] {
   const down = facts.members
-    .filter((member) => member.isVoter && isDown(member) && member.isDoubtful !== true)
+    .filter((member) => member.isVoter && isDown(member))
     .map(({ name }) => name);
   const spare = spareVoters(facts);
   // Without a majority that is said already.
   if (down.length === 0 || spare < 0) return [];
   const left = spare === 0 ? 'No further voter may be lost' : `${spare} more may be lost`;
-  const again = down.length === 1 ? 'it' : 'them';
+  const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
+  const successor = facts.leader === '' ? '' : `: ${facts.leader} leads now`;
+  const who =
+    down.length === 1 && down[0] === facts.formerLeader
+      ? `The voter that led, ${down[0]}, is down${successor}`
+      : `${down.length === 1 ? 'A voter is' : `${down.length} voters are`} down: ${list(down)}`;
   return [
     {
       severity: 'warning',
-      text: `${down.length === 1 ? 'A voter is' : `${down.length} voters are`} down: ${list(down)}. ${left}.`,
-      advice: `Start ${again} again. If ${again} will not return: funkctl node rm ${down[0]}`,
+      text: `${who}. ${left}.`,
+      advice: `Start ${again} again. If ${they} will not return: funkctl node rm ${down[0]}`,
     },
   ];
 }

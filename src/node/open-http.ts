@@ -51,7 +51,7 @@ export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
   // A checkout that was compiled without the page has none.
   const console = (await files.isBuilt())
     ? new Console({
-        ...{ handle, files, version, wall, access, identity, ask, history, ownNames: config.consoleName },
+        ...{ handle, files, version, wall, access, identity, ask, history, dataDir, ownNames: config.consoleName },
         storeFor: (caller) => new GuardedStore(store, access ?? OPEN_ACCESS, caller),
       })
     : undefined;

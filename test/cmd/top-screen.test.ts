@@ -66,6 +66,12 @@ describe('funkctl top', () => {
     assert.deepEqual(state.others, ['n1:7949', 'n2:7949']);
   });
 
+  it('does not say that all is well when a node has just lost all its shards', () => {
+    const owners = ['n1', 'n2'].map((nodeId) => ({ nodeId, shardCount: 150 }));
+    const change = { kind: 'shardMap', shardMap: { version: 8, shardCount: 300, owners } };
+    assert.match(shown(stateAfter(change as unknown as WatchChange)), /Note: n3 has lost all shards/);
+  });
+
   it('says how old the picture is once there is no news', () => {
     assert.match(shown(stateAfter(), 24, 'nobody answers'), /This picture is 2\.0s old: nobody answers/);
     assert.equal(shown(new TopState()), 'Asking the cluster …');

@@ -28,6 +28,19 @@ describe('the rows of members', () => {
     assert.deepEqual(named('nothing'), []);
   });
 
+  it('are sorted by what members tell, those that tell nothing last', () => {
+    const known = new Map([
+      ['n2', { version: '0.10.0', loopDelayMs: 1 }],
+      ['web', { version: '0.9.0', loopDelayMs: 1 }],
+    ]);
+    const orders = [false, true].map((isDown) =>
+      sorted(rows, { column: 'version', isDown }, known)
+        .map(({ name }) => name)
+        .join(),
+    );
+    assert.deepEqual(orders, ['web,n2,n1', 'n2,web,n1']);
+  });
+
   it('are sorted by a column, and by name where it is the same', () => {
     assert.deepEqual(
       sorted(rows, { column: 'shards', isDown: true }).map(({ name, shards }) => [name, shards]),

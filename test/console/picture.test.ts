@@ -1,7 +1,7 @@
 /** From a node's view to what the page knows, through the messages between them. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { factsOf, shardAt } from '../../src/console/picture.ts';
+import { factsOf, shardAt, withMessage } from '../../src/console/picture.ts';
 import { findingsOf } from '../../src/model/verdict.ts';
 import { fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
@@ -31,6 +31,16 @@ describe('the picture of a cluster', () => {
       ],
     );
     assert.equal(findingsOf(facts)[0].severity, 'fault');
+  });
+
+  it('says that the leader is down before gossip does, and what that means', () => {
+    const before = fakePicture({ id: 'n1', leader: 'n2', shardCount: 99 });
+    const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
+    const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
+    assert.deepEqual(after && findingsOf(factsOf(after)).map(({ text }) => text), [
+      '33 of 99 shards have lost their owner and get another one.',
+      'The voter that led, n2, is down: n3 leads now. No further voter may be lost.',
+    ]);
   });
 
   it('counts a voter that gossip does not know as lost', () => {

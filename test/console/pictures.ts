@@ -11,6 +11,7 @@ export function pictureOf(view: NodeView): Picture {
   const feed = new PictureFeed({
     handle: new FakeNodeHandle(view),
     wall: () => WALL,
+    reach: () => Promise.resolve(true),
     facts: () => ({ version: '1.2.3', certificate: null }),
   });
   let picture: Picture | undefined;

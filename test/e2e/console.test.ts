@@ -63,6 +63,12 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.deepEqual(faults, []);
   });
 
+  it('shows lease age, loop delay, disk room and version of every member', async () => {
+    await page.getByRole('link', { name: 'Members', exact: true }).click();
+    for (const id of nodes.keys())
+      await page.getByRole('row', { name: new RegExp(`^${id} .* ms \\S+ ms \\S+ .iB \\d+\\.\\d+`) }).waitFor();
+  });
+
   it('has no fault that an accessibility checker finds', async () => {
     for (const view of ['Members', 'Shards', 'Services', 'Keys', 'Locks', 'Routing', 'Security', 'Overview']) {
       await page.getByRole('link', { name: view, exact: true }).click();
@@ -97,7 +103,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await opened.getByText('3,000 known').waitFor();
     await opened.locator('.scroll').focus();
     await opened.keyboard.press('End');
-    await opened.getByText('node-2999').waitFor();
+    await opened.getByRole('row', { name: /^node-2999 .* 1\.2\.3/ }).waitFor();
     large.change();
     await opened.getByLabel('Filter').fill('status:failed');
     await opened.getByText('1 of 3,000').waitFor();
@@ -119,6 +125,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     nodes.get(leader)?.signal('SIGKILL');
     // On a busy machine the page sees the moment in which nobody leads.
     await page.locator(`.recent:text-matches("in place of ${leader}|${leader} does not lead")`).waitFor();
+    await page.getByText(new RegExp(`${leader}, is down|is down: ${leader}`)).waitFor();
     nodes.get(own)?.signal('SIGKILL');
     const address = await (nodes.get(last) as NodeProcess).endpoint('ep.http');
     await page.waitForURL(`http://${address}/**`);

@@ -6,6 +6,9 @@ import { FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { LineLogger } from '../servers/metrics/sample-node.ts';
 
+/** What every member says of itself. */
+const STATUS = { version: '1.2.3', loopDelayMs: 1.5, holdsLease: true, certificateEndsInMs: 0 };
+
 export interface LargeConsole extends AsyncDisposable {
   readonly url: string;
   /** Another member fails, and shards get other owners. */
@@ -16,7 +19,7 @@ export async function largeConsole(size: { readonly members: number; readonly sh
   const members = Array.from({ length: size.members }, (_, at) => ({
     name: `node-${String(at).padStart(4, '0')}`,
     raft: at < 5 ? ('Voter' as const) : ('Nonvoter' as const),
-    tags: { zone: 'abc'.charAt(at % 3), rack: String(at % 40) },
+    tags: { zone: 'abc'.charAt(at % 3), rack: String(at % 40), 'fn.reads': '1', 'ep.http': '' },
   }));
   const owners = members.slice(0, 200).map(({ name }) => name);
   const view = fakeView({ id: 'node-0000', leader: 'node-0001', members });
@@ -26,6 +29,8 @@ export async function largeConsole(size: { readonly members: number; readonly sh
     files: new PageFiles(),
     version: '1.2.3',
     wall: () => Date.now(),
+    reach: () => Promise.resolve(true),
+    ask: () => Promise.resolve({ kind: 'done', response: { status: STATUS } }),
     storeFor: () => new FakeAuthStore(),
   });
   const endpoint = { host: '127.0.0.1', port: 0 };

@@ -1,16 +1,26 @@
 /** All members. The filter is in the address, so it can be sent to others. */
 import type { JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
-import { type Column, filtered, type MemberRow, rowsOf, sorted } from '../member-rows.ts';
-import { ageText, countText } from '../times.ts';
+import { useMemo, useState } from 'preact/hooks';
+import { factsOfTags } from '../../model/verdict.ts';
+import { type Column, filtered, isOfVitals, type MemberRow, rowsOf, sorted } from '../member-rows.ts';
+import { ageText, countText, msText } from '../times.ts';
+import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../vitals.ts';
 import { useKnown, usePlace } from './hooks.ts';
+import { PresentAlone } from './present-alone.tsx';
 import { Rows } from './rows.tsx';
+import { useVitals } from './use-vitals.ts';
+
+const ASK_MS = 5_000;
 
 const TITLES: readonly (readonly [column: Column, title: string])[] = [
   ['name', 'Name'],
   ['status', 'State'],
   ['role', 'Role'],
   ['shards', 'Shards'],
+  ['lease', 'Lease age'],
+  ['delay', 'Loop delay'],
+  ['room', 'Disk room'],
+  ['version', 'Version'],
   ['zone', 'Zone'],
   ['service', 'Service'],
   ['address', 'Address'],
@@ -27,7 +37,11 @@ export function MembersView(): JSX.Element | null {
     () => (picture === undefined ? [] : rowsOf(picture)),
     [picture?.members, picture?.map, picture?.node],
   );
-  const rows = useMemo(() => sorted(filtered(all, find), { column, isDown }), [all, find, column, isDown]);
+  const found = useMemo(() => filtered(all, find), [all, find]);
+  const [inSight, setInSight] = useState<readonly string[]>([]);
+  const isFew = found.length <= VITALS_NAMES_MAX;
+  const vitals = useVitals(isFew && isOfVitals(column) ? found.map(({ name }) => name) : inSight, ASK_MS);
+  const rows = useMemo(() => sorted(found, { column, isDown }, vitals), [found, column, isDown, vitals]);
   if (picture === undefined) return null;
   return (
     <section class="panel" aria-labelledby="members">
@@ -52,10 +66,18 @@ export function MembersView(): JSX.Element | null {
         />
         <output class="quiet">Words must all fit. The address of this page keeps the filter.</output>
       </div>
+      <PresentAlone what="Lease age, loop delay, disk room and version are shown" />
+      {isOfVitals(column) && !isFew && (
+        <p class="present" role="status">
+          Only members that were in sight have been asked. To sort all by this column, filter for {VITALS_NAMES_MAX} or
+          fewer.
+        </p>
+      )}
       <Rows
         label="Members"
         rows={rows}
         keyOf={({ name }) => name}
+        onSight={setInSight}
         header={
           <div class="row header" role="row" aria-rowindex={1}>
             {TITLES.map(([name, title]) => (
@@ -77,13 +99,41 @@ export function MembersView(): JSX.Element | null {
           </div>
         }
       >
-        {(row) => <Cells row={row} now={picture.now} />}
+        {(row) => <Cells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />}
       </Rows>
     </section>
   );
 }
 
-function Cells({ row, now }: { readonly row: MemberRow; readonly now: number }): JSX.Element {
+interface VitalsProps {
+  readonly row: MemberRow;
+  /** Null: it tells none. Undefined: it has not been asked yet. */
+  readonly vitals: Vitals | null | undefined;
+}
+
+/** Marked is what the member itself takes for trouble. */
+function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
+  const { room, ailment } = factsOfTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
+  const unknown = vitals === undefined ? '…' : DASH;
+  return (
+    <>
+      <div class={vitals?.holdsLease === false ? 'lease failed' : 'lease'} role="cell">
+        {vitals ? leaseText(vitals) : unknown}
+      </div>
+      <div class={ailment === 'loop' ? 'delay failed' : 'delay'} role="cell">
+        {vitals ? msText(vitals.loopDelayMs) : unknown}
+      </div>
+      <div class={room === '' ? 'room' : 'room failed'} role="cell">
+        {vitals?.freeBytes === undefined ? room || unknown : bytesText(vitals.freeBytes)}
+      </div>
+      <div class="version" role="cell">
+        {vitals?.version ?? unknown}
+      </div>
+    </>
+  );
+}
+
+function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return (
     <>
       <div class="name" role="cell">
@@ -98,6 +148,7 @@ function Cells({ row, now }: { readonly row: MemberRow; readonly now: number }):
       <div class="shards" role="cell">
         {countText(row.shards)}
       </div>
+      <VitalsCells row={row} vitals={vitals} />
       <div class="zone" role="cell">
         {row.zone}
       </div>

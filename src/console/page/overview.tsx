@@ -1,12 +1,16 @@
 /** The first view: is all well, and if not, what is to be done? */
 import type { JSX } from 'preact';
+import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
 import { findingsOf, type Finding, spareVoters } from '../../model/verdict.ts';
 import { factsOf, type Picture } from '../picture.ts';
 import { ageText, countText } from '../times.ts';
+import { nextCertificate, VITALS_NAMES_MAX } from '../vitals.ts';
+import { Fact } from './fact.tsx';
 import { useKnown, useSinceHeard } from './hooks.ts';
 import { newestHappenings } from './store.ts';
 import { ShardsPanel } from './shards-panel.tsx';
 import { Timeline } from './timeline.tsx';
+import { useVitals } from './use-vitals.ts';
 
 export function Overview(): JSX.Element | null {
   const { picture } = useKnown();
@@ -92,12 +96,11 @@ function Advice({ finding: { advice, forMs } }: { readonly finding: Finding }): 
 }
 
 function Facts({ picture }: { readonly picture: Picture }): JSX.Element {
-  const { node, members, map, wall } = picture;
+  const { node, map } = picture;
   const facts = factsOf(picture);
-  const alive = members.filter(({ status }) => status === 'alive').length;
-  const failed = members.filter(({ status }) => status === 'failed').length;
+  const alive = facts.members.filter(({ status }) => status === 'alive').length;
+  const failed = facts.members.filter(({ status }) => status === 'failed').length;
   const spare = spareVoters(facts);
-  const older = [...new Set(node.lagging.flatMap(({ nodes }) => nodes))];
   const served = (map?.shardCount ?? 0) - facts.unserved;
   return (
     <dl class="facts">
@@ -127,30 +130,36 @@ function Facts({ picture }: { readonly picture: Picture }): JSX.Element {
       <Fact name="Restart permit" note={node.permit === null ? 'nobody restarts' : `held by ${node.permit.holder}`}>
         {node.permit?.node ?? 'free'}
       </Fact>
-      <Fact name="Version" note={older.length === 0 ? 'none is older' : `older: ${older.join(', ')}`}>
-        {node.version}
-      </Fact>
-      <Fact name="Certificate" note={node.certificate === null ? 'not encrypted' : `until ${node.id} renews it`}>
-        {node.certificate === null ? 'none' : ageText(node.certificate.endsAt - wall)}
-      </Fact>
+      <AskedFacts picture={picture} />
     </dl>
   );
 }
 
-function Fact({
-  name,
-  note,
-  children,
-}: {
-  readonly name: string;
-  readonly note: string;
-  readonly children: preact.ComponentChildren;
-}): JSX.Element {
+const VITALS_MS = 60_000;
+
+/** Versions and certificates are not in gossip. Of a large cluster, the voters and some others are asked. */
+function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Picture }): JSX.Element {
+  const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
+  const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
+  const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
+  const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
+  const told = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
+  const versions = [...new Set([node.version, ...told])].sort();
+  const asked =
+    told.length >= nodes.length ? 'on all nodes' : `on ${Math.max(1, told.length)} of ${countText(nodes.length)} nodes`;
+  const next =
+    nextCertificate(known) ?? (node.certificate && { name: node.id, leftMs: node.certificate.endsAt - wall });
   return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
-      <dd class="note">{note}</dd>
-    </div>
+    <>
+      <Fact
+        name={versions.length === 1 ? 'Version' : 'Versions'}
+        note={older === 0 ? asked : `${countText(older)} still on 0.1.0`}
+      >
+        {versions.join(', ')}
+      </Fact>
+      <Fact name="Certificates" note={next === null ? 'not encrypted' : `${next.name} ends first`}>
+        {next === null ? 'none' : ageText(next.leftMs)}
+      </Fact>
+    </>
   );
 }

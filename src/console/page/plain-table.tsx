@@ -1,4 +1,4 @@
-/** A table with a row of headings. A narrow page scrolls it sideways. */
+/** A table with a row of headings. A narrow page scrolls it sideways, also by the keyboard. */
 import type { ComponentChildren, JSX } from 'preact';
 
 interface PlainTableProps {
@@ -9,7 +9,7 @@ interface PlainTableProps {
 
 export function PlainTable({ heads, children }: PlainTableProps): JSX.Element {
   return (
-    <div class="wide">
+    <div class="wide" tabIndex={0} role="group" aria-label={`Table: ${heads.join(', ')}`}>
       <table class="list">
         <thead>
           <tr>

@@ -1,20 +1,24 @@
 /** A table of any length: only the rows in sight are part of the page. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export const ROW_HEIGHT = 36;
 /** Drawn above and below what is seen, so that fast scrolling shows no gap. */
 const SPARE = 12;
+/** Rows that fly by are not in sight. */
+const REST_MS = 200;
 
 interface RowsProps<Row> {
   readonly label: string;
   readonly header: JSX.Element;
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
+  /** Is told the keys of the rows in sight, once they rest. */
+  readonly onSight: (keys: readonly string[]) => void;
   readonly children: (row: Row) => ComponentChildren;
 }
 
-export function Rows<Row>({ label, header, rows, keyOf, children }: RowsProps<Row>): JSX.Element {
+export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: RowsProps<Row>): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   const [seen, setSeen] = useState({ top: 0, height: 800 });
   const look = (): void => {
@@ -26,6 +30,15 @@ export function Rows<Row>({ label, header, rows, keyOf, children }: RowsProps<Ro
     setSeen((old) => (old.top === top && old.height === height ? old : { top, height }));
   };
   useLayoutEffect(look, [rows.length]);
+  const inSight = rows.slice(seen.top, seen.top + Math.ceil(seen.height / ROW_HEIGHT)).map(keyOf);
+  useEffect(() => {
+    const timer = setTimeout(() => onSight(inSight), REST_MS);
+    return () => clearTimeout(timer);
+  }, [inSight.join()]);
+  useEffect(() => {
+    addEventListener('resize', look);
+    return () => removeEventListener('resize', look);
+  }, []);
   const first = Math.max(0, Math.min(seen.top, rows.length) - SPARE);
   const last = Math.min(rows.length, seen.top + Math.ceil(seen.height / ROW_HEIGHT) + SPARE);
   return (

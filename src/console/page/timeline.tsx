@@ -13,11 +13,12 @@ const ASK_MS = 15_000;
 const SOON_MS = 300;
 /** Answers overlap by this. */
 const OVERLAP_MS = 3_000;
+const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
 export function Timeline(): JSX.Element {
   const { store } = useParts();
   const { past, lookingAt } = useKnown();
-  const told = useHistory(past.length);
+  const told = useHistory(past.at(-1)?.picture.wall ?? 0);
   const [first, last] = [past[0]?.picture.wall ?? 0, past.at(-1)?.picture.wall ?? 0];
   const events = useMemo(
     () => (told.length === 0 ? seenIn(past) : [...told].reverse()),
@@ -49,6 +50,15 @@ export function Timeline(): JSX.Element {
             max={last}
             value={lookingAt ?? last}
             aria-valuetext={lookingAt === undefined ? 'now' : clockText(lookingAt)}
+            onKeyDown={(event) => {
+              // From change to change: the browser's step is a millisecond.
+              const step = STEPS[event.key];
+              if (step === undefined) return;
+              event.preventDefault();
+              const [walls, at] = [past.map(({ picture }) => picture.wall), lookingAt ?? last];
+              const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
+              store.lookAt(to === last ? undefined : to);
+            }}
             onInput={({ currentTarget }) => {
               const at = Number(currentTarget.value);
               store.lookAt(at >= last ? undefined : at);

@@ -4,7 +4,6 @@ import { TLSSocket } from 'node:tls';
 import type { Caller, Need, Peer } from '../../model/access.ts';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../handle/access-control.ts';
 import type { AskManagement } from '../../handle/local-calls.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
 import type { StoreAccess } from '../../handle/store-access.ts';
 import { toldEvents } from '../../handle/told-events.ts';
 import type { History } from '../../model/ports/history.ts';
@@ -16,30 +15,29 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { foreignHost, isForeignScript } from './asking-browser.ts';
 import { readRooms } from './held-rooms.ts';
 import { keysChanged } from './key-changes.ts';
+import { MemberVitals } from './member-vitals.ts';
+import { OtherConsoles } from './other-consoles.ts';
 import { otherOrigins } from './other-nodes.ts';
+import { OwnVitals, type VitalsSources } from './own-vitals.ts';
 import { type PageAnswer, PageCalls } from './page-calls.ts';
 import type { PageFile, PageFiles } from './page-files.ts';
 import { PictureFeed } from './picture-feed.ts';
+import type { Reach } from './silent-members.ts';
 import { tellKeys } from './store-reads.ts';
 
-export interface ConsoleOptions {
-  readonly handle: NodeHandle;
+export interface ConsoleOptions extends VitalsSources {
   readonly files: PageFiles;
-  /** Of funknode. */
-  readonly version: string;
-  /** Milliseconds since 1970. */
-  readonly wall: () => number;
   readonly access?: AccessControl | undefined;
   /** Undefined: the node has no management port, so the page shows its stream alone. */
   readonly ask?: AskManagement | undefined;
   /** Undefined: the node keeps none. */
   readonly history?: History | undefined;
-  /** Of a secured node. */
-  readonly identity?: TlsIdentity | undefined;
   /** The store as this caller may use it. */
   readonly storeFor: (caller: Caller) => StoreAccess;
   /** Names under which browsers may ask without TLS, beside those that nobody else can own. */
   readonly ownNames?: readonly string[];
+  /** For clusters that do not exist. */
+  readonly reach?: Reach;
 }
 
 const READ: Need = { kind: 'manage', right: 'read' };
@@ -65,6 +63,8 @@ const TELLING: readonly string[] = [
   '/console/stream',
   '/console/caller',
   '/console/routing',
+  '/console/vitals',
+  '/console/own',
   '/console/rooms',
   '/console/keys',
   '/console/changed',
@@ -78,6 +78,9 @@ export class Console {
   readonly #access: AccessControl;
   readonly #feed: PictureFeed;
   readonly #calls: PageCalls;
+  readonly #own: OwnVitals;
+  readonly #others: OtherConsoles;
+  readonly #vitals: MemberVitals;
   readonly #streams: Set<ServerResponse> = new Set();
 
   constructor(options: ConsoleOptions) {
@@ -85,9 +88,16 @@ export class Console {
     this.#options = options;
     this.#access = access;
     this.#calls = new PageCalls(access, options.ask);
+    this.#own = new OwnVitals(options);
+    this.#others = new OtherConsoles(identity);
+    this.#vitals = new MemberVitals({
+      handle,
+      read: (member) => (member.name === handle.view().id ? this.#own.read() : this.#others.read(member, 'vitals')),
+    });
     this.#feed = new PictureFeed({
       handle,
       wall,
+      reach: options.reach,
       facts: () => ({ version, certificate: identity === undefined ? null : certificateOf(identity, wall()) }),
     });
   }
@@ -109,8 +119,9 @@ export class Console {
       if (path === ASK) return sendJson(response, await this.#calls.answer(request, peer));
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
-    if (path === '/console/routing')
-      return sendJson(response, { status: 200, body: this.#options.handle.stats().routing });
+    if (path === '/console/routing') return sendJson(response, await told(() => this.#routing(request)));
+    if (path === '/console/vitals') return sendJson(response, await told(() => this.#vitalsOf(request)));
+    if (path === '/console/own') return sendJson(response, await told(() => this.#ownPart(request)));
     if (path === '/console/rooms')
       return sendJson(response, await told(() => readRooms(this.#options.storeFor(this.#callerOf(request)))));
     if (path === '/console/events') return sendJson(response, await told(() => this.#events(request)));
@@ -123,6 +134,34 @@ export class Console {
   /** Ends all streams. */
   close(): void {
     for (const response of this.#streams) response.end();
+    this.#others.close();
+  }
+
+  /** `?name=n1&name=n2` */
+  #vitalsOf(request: IncomingMessage): Promise<object> {
+    const peer = peerOf(request.socket, this.#options.identity);
+    return this.#vitals.tell(queryOf(request).getAll('name'), (name) => this.#calls.statusOf(name, request, peer));
+  }
+
+  /** `?name=n2`; without a name, of this node. */
+  async #routing(request: IncomingMessage): Promise<object> {
+    const { handle } = this.#options;
+    const { id, members } = handle.view();
+    const name = queryOf(request).get('name') ?? id;
+    if (name === id) return handle.stats().routing;
+    const member = members.find((one) => one.name === name);
+    if (member === undefined) throw new Error(`${id} knows no member of this name`);
+    const stats = await this.#others.read(member, 'routing');
+    if (typeof stats === 'object' && stats !== null && 'requests' in stats) return stats;
+    throw new Error(`${name} does not answer ${id} at its HTTP port`);
+  }
+
+  /** `?part=vitals&name=n1`: for the console of another node. Never passed on. */
+  async #ownPart(request: IncomingMessage): Promise<object> {
+    const { handle } = this.#options;
+    const query = queryOf(request);
+    if (query.get('name') !== handle.view().id) throw new Error('this is another node');
+    return query.get('part') === 'routing' ? handle.stats().routing : await this.#own.read();
   }
 
   /**

@@ -3,9 +3,10 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
 import type { AccessControl } from '../../handle/access-control.ts';
-import type { AskManagement } from '../../handle/local-calls.ts';
+import type { Asker, AskManagement } from '../../handle/local-calls.ts';
 import { callerOf } from '../../handle/passed-caller.ts';
 import { isLoopbackAsker } from './asking-browser.ts';
+import type { AskStatus } from './member-vitals.ts';
 
 /** What one node says of itself, and of others: the page compares them. */
 const OF_ANY_NODE: readonly string[] = ['funk.v1.Node/GetStatus', 'funk.v1.Node/ListMembers'];
@@ -91,13 +92,17 @@ export class PageCalls {
       const { rights } = await this.#standingOf(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }
-    const { socket } = request;
-    const certificate = socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate() : undefined;
-    const asker = { address: peer.address, certificate, sent: sentWith(request) };
-    const answer = await this.#ask({ method, request: asked.request, node, asker });
+    const answer = await this.#ask({ method, request: asked.request, node, asker: askerOf(request, peer) });
     return answer.kind === 'done'
       ? { status: 200, body: { response: plain(answer.response) } }
       : problem(answer.status === UNAUTHENTICATED ? 401 : 409, answer.text);
+  }
+
+  /** Asked with the rights of the reader. */
+  async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<AskStatus> {
+    const asker = askerOf(request, peer);
+    const answer = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });
+    return answer?.kind === 'done' ? (answer.response as { status?: Record<string, unknown> }).status : undefined;
   }
 
   /** A node that has just started asks the leader first whether the cluster has users. */
@@ -113,6 +118,12 @@ const UNAUTHENTICATED = 16;
 
 function problem(status: number, text: string): PageAnswer {
   return { status, body: { problem: text } };
+}
+
+function askerOf(request: IncomingMessage, { address }: Peer): Asker {
+  const { socket } = request;
+  const certificate = socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate() : undefined;
+  return { address, certificate, sent: sentWith(request) };
 }
 
 function sentWith({ headers }: IncomingMessage): (name: string) => string | undefined {

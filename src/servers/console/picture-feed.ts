@@ -3,12 +3,13 @@
  * browser this costs nothing.
  */
 import type { NodeHandle } from '../../handle/node-handle.ts';
-import type { MapPart, MemberPart, PictureMessage } from '../../console/messages.ts';
+import type { MapPart, MemberPart, NodePart, PictureMessage } from '../../console/messages.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './picture-parts.ts';
+import { type Reach, SilentMembers } from './silent-members.ts';
 
-/** Events come in bursts, and each update compares all members. */
+/** Events come in bursts, and each update compares all members. News of the leader does not wait. */
 const UPDATE_MS_MIN = 100;
 /** Some changes of the view come without an event. By this message, too, the page knows that the node is still there. */
 const PULSE_MS = 2_000;
@@ -18,6 +19,8 @@ export interface FeedOptions {
   /** Milliseconds since 1970. */
   readonly wall: () => number;
   readonly facts: () => NodeFacts;
+  /** By TCP unless given. */
+  readonly reach?: Reach | undefined;
 }
 
 export type Viewer = (message: string) => void;
@@ -26,6 +29,7 @@ export class PictureFeed {
   readonly #options: FeedOptions;
   readonly #viewers: Set<Viewer> = new Set();
   #shown: Shown | undefined;
+  #silent: SilentMembers | undefined;
   #unsubscribe: (() => void) | undefined;
   #pulse: NodeJS.Timeout | undefined;
   #soon: NodeJS.Timeout | undefined;
@@ -48,9 +52,13 @@ export class PictureFeed {
   #begin(): void {
     const { handle } = this.#options;
     this.#shown = new Shown();
-    this.#shown.changes(handle.view(), this.#options.facts());
-    this.#unsubscribe = handle.subscribe(() => {
-      this.#soon ??= setTimeout(() => this.#update(), UPDATE_MS_MIN);
+    this.#silent = new SilentMembers(() => this.#update(), this.#options.reach);
+    this.#changesFor(this.#shown);
+    this.#unsubscribe = handle.subscribe(({ kind }) => {
+      if (kind === 'leaderLost' || kind === 'leaderChanged') {
+        clearTimeout(this.#soon);
+        this.#soon = setTimeout(() => this.#update(), 0);
+      } else this.#soon ??= setTimeout(() => this.#update(), UPDATE_MS_MIN);
     });
     this.#pulse = setInterval(() => this.#update('pulse'), PULSE_MS);
   }
@@ -61,21 +69,26 @@ export class PictureFeed {
     clearTimeout(this.#soon);
     this.#soon = undefined;
     this.#shown = undefined;
+    this.#silent = undefined;
   }
 
   #update(why?: 'pulse'): void {
     clearTimeout(this.#soon);
     this.#soon = undefined;
-    const changes = this.#shown?.changes(this.#options.handle.view(), this.#options.facts()) ?? {};
+    const changes = this.#shown === undefined ? {} : this.#changesFor(this.#shown);
     if (why === undefined && Object.keys(changes).length === 0) return;
     const message = JSON.stringify({ ...this.#times(), ...changes });
     for (const viewer of [...this.#viewers]) viewer(message);
   }
 
   #whole(): PictureMessage {
+    return { ...this.#times(), isWhole: true, ...this.#changesFor(new Shown()) };
+  }
+
+  #changesFor(shown: Shown): Partial<PictureMessage> {
     const { handle, facts } = this.#options;
-    const fresh = new Shown();
-    return { ...this.#times(), isWhole: true, ...fresh.changes(handle.view(), facts()) };
+    const view = handle.view();
+    return shown.changes(view, nodePart(view, facts(), this.#silent?.look(view, handle.now()) ?? []));
   }
 
   #times(): Pick<PictureMessage, 'now' | 'wall'> {
@@ -90,12 +103,11 @@ class Shown {
   #members: ReadonlyMap<string, MemberView> = new Map();
   #list: NodeView['members'] = [];
 
-  changes(view: NodeView, facts: NodeFacts): Partial<PictureMessage> {
-    return { ...this.#nodeChange(view, facts), ...this.#memberChanges(view), ...this.#mapChange(view) };
+  changes(view: NodeView, node: NodePart): Partial<PictureMessage> {
+    return { ...this.#nodeChange(node), ...this.#memberChanges(view), ...this.#mapChange(view) };
   }
 
-  #nodeChange(view: NodeView, facts: NodeFacts): Partial<PictureMessage> {
-    const node = nodePart(view, facts);
+  #nodeChange(node: NodePart): Partial<PictureMessage> {
     const text = JSON.stringify(node);
     if (text === this.#node) return {};
     this.#node = text;

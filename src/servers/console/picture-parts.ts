@@ -12,7 +12,7 @@ export interface NodeFacts {
   readonly certificate: NodePart['certificate'];
 }
 
-export function nodePart(view: NodeView, { version, certificate }: NodeFacts): NodePart {
+export function nodePart(view: NodeView, { version, certificate }: NodeFacts, silent: readonly string[]): NodePart {
   const { configuration, waiting, restartPermit: permit } = view;
   const voters = namesOf([...configuration.voters, ...configuration.votersOutgoing]);
   const learners = namesOf([...configuration.learners, ...configuration.learnersNext]);
@@ -29,6 +29,7 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts): N
     leader: view.leader ?? '',
     voters,
     learners: learners.filter((name) => !voters.includes(name)),
+    silent,
     holdsLease: view.holdsLease,
     isMoving: view.pendingVersion !== undefined,
     waiting:
@@ -38,9 +39,6 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts): N
     permit: permit === undefined ? null : { holder: permit.holder, node: permit.node },
     pauses: (view.pauses ?? []).map(({ holder, reason, endsAt }) => ({ holder, reason, endsAt: Math.round(endsAt) })),
     settings: view.shardSettings === undefined ? null : settingsPart(view.shardSettings),
-    lagging: (view.features ?? [])
-      .filter(({ lagging }) => lagging.length > 0)
-      .map(({ name, since, lagging }) => ({ feature: name, since, nodes: lagging })),
     certificate,
   };
 }

@@ -54,6 +54,7 @@ describe('the console at the HTTP port', () => {
       access,
       ask: management,
       storeFor: () => new FakeAuthStore(),
+      reach: () => Promise.resolve(true),
       ownNames: ['ops.example.com'],
     });
     const endpoint = { host: '127.0.0.1', port: 0 };
@@ -82,6 +83,14 @@ describe('the console at the HTTP port', () => {
       asked.on('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
     });
   }
+
+  it('tells its own vitals under its own name alone, and none to other sites', async () => {
+    const { port } = await serve();
+    assert.match((await ask(port, '/console/own?part=vitals&name=n1')).body, /"version":"1.2.3"/);
+    assert.equal((await ask(port, '/console/own?part=vitals&name=n2')).status, 409);
+    for (const path of ['/console/own?name=n1', '/console/vitals?name=n1'])
+      assert.equal((await ask(port, path, { origin: 'http://other.example' })).status, 403);
+  });
 
   it('gives browsers the page, and programs what they have always got', async () => {
     const { port } = await serve();

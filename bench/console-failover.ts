@@ -1,0 +1,103 @@
+/**
+ * How soon the console says that the leader of five is dead, and what that means; and how soon a page of the dead node goes on with another one. Times run
+ * from the signal to the frame that shows the words. `node dist/bench/console-failover.js --trials 10`.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
+import { lastWords, startCluster, startNode, whenSettled } from './lib/cluster.ts';
+import type { Funknode } from './lib/funknode.ts';
+import { inOwnNetwork } from './lib/own-network.ts';
+import { endAll } from './lib/program.ts';
+import { load, print, printHead, printSpread } from './lib/report.ts';
+import { wordsOf } from './lib/words.ts';
+
+const words = wordsOf({
+  trials: { fallback: 10, least: 1, most: 200 },
+  page: { choices: ['follower', 'leader'] },
+});
+const VOTERS = 5;
+const FORM_MS = 60_000;
+const QUIET_MS = 1_000;
+
+interface Said {
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  readonly text: string;
+}
+
+type Times = readonly (readonly [what: string, ms: number])[];
+
+async function open(browser: Browser, node: Funknode): Promise<Page> {
+  const page = await (await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
+  await page.goto(`http://${node.endpoint('ep.http')}/`);
+  await page.getByText('2 of 5 voters may be lost').waitFor();
+  return page;
+}
+
+async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
+  const watching = page.evaluate(verdicts);
+  await sleep(QUIET_MS);
+  const killedAt = Date.now();
+  await leader.kill();
+  const said = await watching;
+  const msTo = (pattern: string): number =>
+    (said.find(({ text }) => new RegExp(pattern).test(text))?.at ?? Number.POSITIVE_INFINITY) - killedAt;
+  const down = `The voter that led, ${leader.id}, is down`;
+  return [
+    ['says that it is down', msTo(down)],
+    ['who leads, and how many may be lost', msTo(`${down}: n\\d leads now. 1 more may be lost`)],
+    ['that its shards have new owners', msTo(`${leader.id} serves none now`)],
+  ];
+}
+
+async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
+  await sleep(QUIET_MS);
+  const killedAt = Date.now();
+  await own.kill();
+  await page.getByText(new RegExp(`live, as (?!${own.id})n\\d sees it`)).waitFor();
+  const liveMs = Date.now() - killedAt;
+  await page.getByText(/is down.* 1 more may be lost/).waitFor();
+  return [
+    ['is live at another node', liveMs],
+    ['says there that it is down', Date.now() - killedAt],
+  ];
+}
+
+/** Runs in the page: the verdict in each frame of three seconds. */
+async function verdicts(): Promise<Said[]> {
+  const { document, requestAnimationFrame } = globalThis as unknown as {
+    readonly document: { querySelector(selector: string): { readonly textContent: string } | null };
+    readonly requestAnimationFrame: (draw: (at: number) => void) => void;
+  };
+  const said: Said[] = [];
+  for (const end = Date.now() + 3_000; Date.now() < end; ) {
+    await new Promise<number>((resolve) => requestAnimationFrame(resolve));
+    said.push({ at: Date.now(), text: document.querySelector('.verdict')?.textContent ?? '' });
+  }
+  return said;
+}
+
+async function main(): Promise<void> {
+  printHead(`console: the leader of ${VOTERS} is killed, page of a ${words.page}, ${words.trials} trials`);
+  const cluster = `console-${process.pid}`;
+  const nodes = startCluster(cluster, { voters: VOTERS });
+  const browser = await startChromium();
+  const all = new Map<string, number[]>();
+  for (let trial = 0; trial < words.trials; trial++) {
+    const leaderId = await whenSettled(nodes, { owners: nodes, voters: VOTERS, ms: FORM_MS });
+    const leader = nodes.find(({ id }) => id === leaderId);
+    const own = words.page === 'leader' ? leader : nodes.filter((node) => node !== leader)[trial % (VOTERS - 1)];
+    if (leader === undefined || own === undefined) throw new Error(`did not settle\n${lastWords(nodes)}`);
+    const page = await open(browser, own);
+    const times = await (own === leader ? timesToGoOn : timesToTell)(page, leader);
+    await page.close();
+    for (const [what, ms] of times) all.set(what, [...(all.get(what) ?? []), ms]);
+    print(`trial ${trial + 1}: ${times.map(([, ms]) => ms).join(', ')} ms, load ${load()}`);
+    nodes[nodes.indexOf(leader)] = startNode(cluster, leader.id, 'voter');
+  }
+  await browser.close();
+  for (const [what, times] of all) printSpread(what, times, 'ms');
+  await endAll();
+}
+
+await inOwnNetwork(main);

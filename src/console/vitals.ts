@@ -1,0 +1,63 @@
+/** What only a member itself knows of its health. It is asked for this while a page shows it. */
+import { countText } from './times.ts';
+
+/** Absent: the member has no such thing, or does not tell it. */
+export interface Vitals {
+  readonly version: string;
+  readonly loopDelayMs: number;
+  readonly holdsLease?: boolean;
+  /** Since its lease was last renewed. */
+  readonly leaseAgeMs?: number;
+  /** On the disk of its data directory. */
+  readonly freeBytes?: number;
+  readonly certificateLeftMs?: number;
+}
+
+export interface ToldVitals {
+  /** Null: it tells none. Members that have not been asked yet are left out. */
+  readonly members: readonly (readonly [name: string, vitals: Vitals | null])[];
+}
+
+export type KnownVitals = ReadonlyMap<string, Vitals | null>;
+
+/** In one question. */
+export const VITALS_NAMES_MAX = 64;
+export const DASH = '–';
+const VERSION_LENGTH_MAX = 64;
+
+/** Of what another member has sent; null if that is something else. */
+export function vitalsIn(told: unknown): Vitals | null {
+  const fields = (told ?? {}) as Record<keyof Vitals, unknown>;
+  const { version, loopDelayMs, holdsLease, leaseAgeMs, freeBytes, certificateLeftMs } = fields;
+  if (typeof version !== 'string' || version === '' || typeof loopDelayMs !== 'number') return null;
+  return {
+    version: version.slice(0, VERSION_LENGTH_MAX),
+    loopDelayMs,
+    ...(typeof holdsLease === 'boolean' && { holdsLease }),
+    ...(typeof leaseAgeMs === 'number' && { leaseAgeMs }),
+    ...(typeof freeBytes === 'number' && { freeBytes }),
+    ...(typeof certificateLeftMs === 'number' && { certificateLeftMs }),
+  };
+}
+
+export function leaseText({ holdsLease, leaseAgeMs }: Vitals): string {
+  if (holdsLease === undefined) return DASH;
+  if (!holdsLease) return 'none';
+  return leaseAgeMs === undefined ? 'held' : `${countText(Math.round(leaseAgeMs))} ms`;
+}
+
+export function bytesText(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const amount = bytes / 1024 ** power;
+  return `${amount.toFixed(power > 0 && amount < 10 ? 1 : 0)} ${units[power]}`;
+}
+
+/** The certificate that ends first; undefined if none is known. */
+export function nextCertificate(known: KnownVitals): { readonly name: string; readonly leftMs: number } | undefined {
+  return [...known]
+    .flatMap(([name, vitals]) =>
+      vitals?.certificateLeftMs === undefined ? [] : { name, leftMs: vitals.certificateLeftMs },
+    )
+    .sort((a, b) => a.leftMs - b.leftMs)[0];
+}

@@ -1,0 +1,94 @@
+/**
+ * The vitals of the members that pages show. All pages share the answers and one budget of questions, so the cost grows neither with the cluster nor
+ * with its readers. There is no timer: nothing is asked unless a page asks.
+ */
+import { type ToldVitals, type Vitals, VITALS_NAMES_MAX, vitalsIn } from '../../console/vitals.ts';
+import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { Member } from '../../model/member.ts';
+import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
+
+/** Questions to other members in the long run, and at once. */
+const QUESTIONS_PER_SECOND = 2;
+const BUDGET_MAX = 4 * VITALS_NAMES_MAX;
+/** A call to the management port counts as so many questions. */
+const STATUS_COST = 4;
+/** No member is asked more often; where a page shows many, they take turns. */
+const FRESH_MS = 4_000;
+const TURN_MS = 900;
+/** Older answers are forgotten. */
+const KEPT_MS = 120_000;
+/** Handshakes of TLS must not hold up the node. */
+const AT_ONCE = 6;
+/** After this, members that have not been asked wait for the next question of the page. */
+const ROUND_MS = 1_500;
+
+export interface VitalsWays {
+  readonly handle: NodeHandle;
+  /** Of this node or another. Never rejects. */
+  readonly read: (member: Member) => Promise<unknown>;
+}
+
+/** `funk.v1.Status` of a member whose HTTP port is closed to this node; undefined for no answer. Never rejects. */
+export type AskStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
+
+export class MemberVitals {
+  readonly #ways: VitalsWays;
+  readonly #known: Map<string, { readonly at: number; readonly vitals: Promise<Vitals | null> }> = new Map();
+  #budget = BUDGET_MAX;
+  #budgetAt = Number.NEGATIVE_INFINITY;
+
+  constructor(ways: VitalsWays) {
+    this.#ways = ways;
+  }
+
+  async tell(names: readonly string[], askStatus: AskStatus): Promise<ToldVitals> {
+    const { handle } = this.#ways;
+    const now = handle.now();
+    this.#passTime(now);
+    const wanted = new Set(names.slice(0, VITALS_NAMES_MAX));
+    const members = handle.view().members.filter(({ name }) => wanted.has(name));
+    const ageOf = ({ name }: Member): number => now - (this.#known.get(name)?.at ?? now - KEPT_MS);
+    const line = members.filter(mayTell).sort((a, b) => ageOf(b) - ageOf(a));
+    const freshMs = Math.max(FRESH_MS, line.length * TURN_MS);
+    const askInTurn = async (): Promise<void> => {
+      for (let member = line.shift(); member !== undefined; member = line.shift()) {
+        if (this.#budget < 1 || handle.now() - now > ROUND_MS) return;
+        if (ageOf(member) < freshMs) continue;
+        const vitals = this.#ask(member, askStatus);
+        this.#known.set(member.name, { at: now, vitals });
+        await vitals;
+      }
+    };
+    await Promise.all(Array.from({ length: AT_ONCE }, askInTurn));
+    const told: [string, Vitals | null][] = [];
+    for (const member of members) {
+      const vitals = mayTell(member) ? await this.#known.get(member.name)?.vitals : null;
+      if (vitals !== undefined) told.push([member.name, vitals]);
+    }
+    return { members: told };
+  }
+
+  #passTime(now: number): void {
+    this.#budget = Math.min(BUDGET_MAX, this.#budget + ((now - this.#budgetAt) / 1_000) * QUESTIONS_PER_SECOND);
+    this.#budgetAt = now;
+    for (const [name, { at }] of this.#known) if (now - at >= KEPT_MS) this.#known.delete(name);
+  }
+
+  async #ask(member: Member, askStatus: AskStatus): Promise<Vitals | null> {
+    this.#budget -= 1;
+    const vitals = vitalsIn(await this.#ways.read(member));
+    if (vitals !== null) return vitals;
+    this.#budget -= STATUS_COST;
+    const { version, loopDelayMs, holdsLease, certificateEndsInMs } = (await askStatus(member.name)) ?? {};
+    return vitalsIn({
+      ...{ version, loopDelayMs },
+      ...(member.tags.get(TAG_ROLE) !== 'non-member' && { holdsLease }),
+      ...(certificateEndsInMs !== 0 && { certificateLeftMs: certificateEndsInMs }),
+    });
+  }
+}
+
+/** Serf agents and nodes of version 0.1.0 lack the tag. */
+function mayTell({ status, tags }: Member): boolean {
+  return status === 'alive' && tags.has(TAG_FEATURES);
+}

@@ -1,0 +1,62 @@
+/** Asks the consoles of other members, in a secured cluster with the certificate of this node. Far cheaper for both than a call to the management port. */
+import { Agent, get, type IncomingMessage } from 'node:http';
+import { SecureConnect } from '../../io/tls/secure-connect.ts';
+import { SERVER_NAME } from '../../io/tls/secure-options.ts';
+import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
+import type { Member } from '../../model/member.ts';
+import { TAG_EP_HTTP } from '../../model/tags.ts';
+
+const ANSWER_MS = 1_500;
+/** An unused connection is closed after this, before the other side does it. */
+const IDLE_MS = 25_000;
+const ANSWER_LENGTH_MAX = 1024 * 1024;
+
+/** What a node tells of itself alone. */
+export type OwnPart = 'vitals' | 'routing';
+
+export class OtherConsoles {
+  readonly #agent: Agent = new Agent({ keepAlive: true, maxSockets: 2, timeout: IDLE_MS });
+
+  constructor(identity: TlsIdentity | undefined) {
+    const secure = new SecureConnect(identity);
+    Object.assign(this.#agent, { createConnection: (to: Endpoint) => secure.socket(to, 'http/1.1') });
+  }
+
+  /** Undefined: it does not answer, or is of a version without a console. */
+  async read({ name, tags }: Member, part: OwnPart): Promise<unknown> {
+    const endpoint = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
+    if (endpoint === undefined) return undefined;
+    // With the name: another node may answer at this address, as at one of the loopback.
+    const path = `/console/own?part=${part}&name=${encodeURIComponent(name)}`;
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      const text = await new Promise<string>((resolve, reject) => {
+        const request = get({ ...endpoint, path, agent: this.#agent, headers: { host: SERVER_NAME } });
+        request.on('response', (response) => resolve(textOf(response))).on('error', reject);
+        timer = setTimeout(() => request.destroy(new Error('no answer in time')), ANSWER_MS);
+      });
+      return JSON.parse(text);
+    } catch {
+      return undefined; // the page shows the same for every reason
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+function textOf(response: IncomingMessage): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let text = '';
+    response.setEncoding('utf8').on('error', reject);
+    response.on('data', (part: string) => {
+      text += part;
+      if (text.length > ANSWER_LENGTH_MAX) response.destroy(new Error('the answer is too long'));
+    });
+    response.on('end', () => (response.statusCode === 200 ? resolve(text) : reject(new Error(text))));
+  });
+}

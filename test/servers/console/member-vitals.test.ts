@@ -1,0 +1,59 @@
+/** How often members are asked for their vitals. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type AskStatus, MemberVitals } from '../../../src/servers/console/member-vitals.ts';
+import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+
+const VITALS = { version: '1.2.3', loopDelayMs: 2 };
+const NAMES = Array.from({ length: 3_000 }, (_, at) => `n${at}`);
+const tags = { 'fn.reads': '1' };
+const view = fakeView({
+  id: 'n0',
+  leader: 'n0',
+  members: [...NAMES.map((name) => ({ name, tags })), { name: 'old' }, { name: 'dead', status: 'failed', tags }],
+});
+const noStatus: AskStatus = () => Promise.resolve(undefined);
+
+function open(answer: unknown): { handle: FakeNodeHandle; vitals: MemberVitals; asked: string[] } {
+  const handle = new FakeNodeHandle(view);
+  const asked: string[] = [];
+  const vitals = new MemberVitals({
+    handle,
+    read: ({ name }) => {
+      asked.push(name);
+      return Promise.resolve(answer);
+    },
+  });
+  return { handle, vitals, asked };
+}
+
+describe('the vitals of members', () => {
+  it('are asked for once for all pages, and not of the dead, the old or strangers', async () => {
+    const { handle, vitals, asked } = open(VITALS);
+    const pages = await Promise.all([1, 2].map(() => vitals.tell(['n1', 'old', 'dead', 'stranger'], noStatus)));
+    for (const { members } of pages)
+      assert.deepEqual(Object.fromEntries(members), { n1: VITALS, old: null, dead: null });
+    handle.monotonicMs += 5_000;
+    await vitals.tell(['n1'], noStatus);
+    assert.deepEqual(asked, ['n1', 'n1']);
+  });
+
+  it('cost two questions a second, however many are wanted', async () => {
+    const { handle, vitals, asked } = open(VITALS);
+    for (let at = 0; at < NAMES.length; at += 60) await vitals.tell(NAMES.slice(at), noStatus);
+    assert.equal(asked.length, 256);
+    handle.monotonicMs += 10_000;
+    assert.equal((await vitals.tell(NAMES.slice(1_000), noStatus)).members.length, 20);
+  });
+
+  it('come from the management port where the HTTP port tells nothing of use', async () => {
+    for (const answer of [undefined, null, 'text', { version: {} }]) {
+      const { vitals } = open(answer);
+      const { members } = await vitals.tell(['n1'], () =>
+        Promise.resolve({ ...VITALS, holdsLease: true, certificateEndsInMs: 0 }),
+      );
+      assert.deepEqual(members, [['n1', { ...VITALS, holdsLease: true }]]);
+      assert.deepEqual((await vitals.tell(['n2'], noStatus)).members, [['n2', null]]);
+    }
+  });
+});

@@ -1,0 +1,42 @@
+/** Who is asked whether it is still there, and when. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { NodeView } from '../../../src/model/node-view.ts';
+import { SilentMembers } from '../../../src/servers/console/silent-members.ts';
+import { fakeShardMap, fakeView } from '../../fake-node-handle.ts';
+
+const [before, after] = [fakeView({ id: 'n1', leader: 'n2' }), fakeView({ id: 'n1', leader: 'n3' })];
+
+/** Who is silent after each view; `answers` are used up in their order. */
+async function silentAfter(views: readonly NodeView[], answers: boolean[]): Promise<string[]> {
+  const silent = new SilentMembers(
+    () => undefined,
+    () => Promise.resolve(answers.shift() ?? assert.fail('one question too many')),
+  );
+  const found: string[] = [];
+  for (const [at, view] of views.entries()) {
+    silent.look(view, at * 2_000);
+    await turn();
+    found.push(silent.look(view, at * 2_000).join());
+  }
+  return found;
+}
+
+describe('members that may be gone', () => {
+  it('do not include a leader that has stepped down, which is asked once', async () => {
+    assert.deepEqual(await silentAfter([before, before, after, after], [true]), ['', '', '', '']);
+  });
+
+  it('include a former leader until it answers again, or gossip knows', async () => {
+    assert.deepEqual(await silentAfter([before, after, after], [false, true]), ['', 'n2', '']);
+    const known = { ...after, members: after.members.map((member) => ({ ...member, status: 'failed' as const })) };
+    assert.deepEqual(await silentAfter([before, after, known], [false]), ['', 'n2', '']);
+  });
+
+  it('include who has lost its shards, also just before the page came', async () => {
+    const bare = { ...before, shardMap: fakeShardMap(['n1', 'n2'], 10) };
+    assert.deepEqual(await silentAfter([before, bare], [false]), ['', 'n3']);
+    assert.deepEqual(await silentAfter([bare], [false]), ['n3']);
+  });
+});
