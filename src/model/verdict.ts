@@ -146,9 +146,7 @@ function shardFindings({ unserved, shardCount, leader, isMoving }: ClusterFacts)
 }
 
 function voterFindings(facts: ClusterFacts): Finding[] {
-  const down = facts.members
-    .filter((member) => member.isVoter && isDown(member))
-    .map(({ name }) => name);
+  const down = facts.members.filter((member) => member.isVoter && isDown(member)).map(({ name }) => name);
   const spare = spareVoters(facts);
   // Without a majority that is said already.
   if (down.length === 0 || spare < 0) return [];

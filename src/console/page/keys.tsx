@@ -6,6 +6,7 @@ import { countText } from '../times.ts';
 import { useAsked } from './asked.ts';
 import { readTold } from './calls.ts';
 import { usePlace } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
 import { PresentAlone } from './present-alone.tsx';
 import { keysUnder, valueOf } from './store-keys.ts';
 
@@ -24,7 +25,7 @@ export function KeysView(): JSX.Element {
   useChanges(prefix, answer?.revision, again);
   const { folders, keys } = levelOf(answer?.pairs ?? [], prefix);
   return (
-    <section class="panel" aria-labelledby="keys">
+    <section class="panel keys" aria-labelledby="keys">
       <div class="head">
         <h1 id="keys">Keys</h1>
         <p class="quiet" role="status">
@@ -54,34 +55,21 @@ export function KeysView(): JSX.Element {
       </div>
       {problem !== undefined && <p role="alert">{problem}</p>}
       {answer?.count === 0 && <p class="quiet">There is no such key.</p>}
-      <div class="wide">
-        <table class="list keys">
-          <thead>
-            <tr>
-              <th scope="col">Key</th>
-              <th scope="col">Revision</th>
-              <th scope="col">Writes</th>
-              <th scope="col">Lease</th>
-              <th scope="col">Value</th>
-            </tr>
-          </thead>
-          <tbody>
-            {folders.map(({ prefix: folder, count }) => (
-              <tr key={folder}>
-                <th scope="row">
-                  <a href={hrefOf(folder)}>{folder}</a>
-                </th>
-                <td colSpan={4} class="quiet">
-                  {countText(count)} {count === 1 ? 'key' : 'keys'}
-                </td>
-              </tr>
-            ))}
-            {keys.map((pair) => (
-              <KeyRow key={pair.key} pair={pair} />
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <PlainTable heads={['Key', 'Revision', 'Writes', 'Lease', 'Value']}>
+        {folders.map(({ prefix: folder, count }) => (
+          <tr key={folder}>
+            <th scope="row">
+              <a href={hrefOf(folder)}>{folder}</a>
+            </th>
+            <td colSpan={4} class="quiet">
+              {countText(count)} {count === 1 ? 'key' : 'keys'}
+            </td>
+          </tr>
+        ))}
+        {keys.map((pair) => (
+          <KeyRow key={pair.key} pair={pair} />
+        ))}
+      </PlainTable>
     </section>
   );
 }
@@ -109,13 +97,7 @@ function hrefOf(prefix: string): string {
 }
 
 function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair: KeyPair }): JSX.Element {
-  const [value, setValue] = useState<string>();
-  const show = (): void => {
-    valueOf(key).then(
-      (found) => setValue(found ?? 'the key is gone'),
-      (error: Error) => setValue(error.message),
-    );
-  };
+  const [isShown, setShown] = useState(false);
   return (
     <tr>
       <th scope="row">{key}</th>
@@ -123,14 +105,28 @@ function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair:
       <td>{countText(version)}</td>
       <td>{lease === '0' ? 'none' : BigInt.asUintN(64, BigInt(lease)).toString(16)}</td>
       <td>
-        {value === undefined ? (
-          <button type="button" class="action small" aria-label={`Show the value of ${key}`} onClick={show}>
+        {!isShown ? (
+          <button
+            type="button"
+            class="action small"
+            aria-label={`Show the value of ${key}`}
+            onClick={() => setShown(true)}
+          >
             Show
           </button>
         ) : (
-          <pre>{value}</pre>
+          <Value name={key} revision={modRevision} />
         )}
       </td>
     </tr>
   );
+}
+
+/** Read again whenever the key is written. */
+function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
+  const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'the key is gone', {
+    inputs: [revision],
+    everyMs: 0,
+  });
+  return <pre>{problem ?? answer ?? '…'}</pre>;
 }

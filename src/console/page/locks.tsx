@@ -7,6 +7,7 @@ import { ActionCell, useMay } from './action-button.tsx';
 import { useAsked } from './asked.ts';
 import { readTold } from './calls.ts';
 import { useSinceHeard } from './hooks.ts';
+import { GroupedTable } from './plain-table.tsx';
 import { PresentAlone } from './present-alone.tsx';
 
 const ASK_MS = 5_000;
@@ -46,23 +47,13 @@ export function LocksView(): JSX.Element {
       {problem !== undefined && <p role="alert">{problem}</p>}
       {answer?.rooms.length === 0 && <p class="quiet">Nobody holds a lock, leads an election or runs a job.</p>}
       {answer !== undefined && answer.rooms.length > 0 && (
-        <div class="wide">
-          <table class="list">
-            <thead>
-              <tr>
-                <th scope="col">Name</th>
-                <th scope="col">Who has it</th>
-                <th scope="col">Fencing token</th>
-                <th scope="col">Time left</th>
-                <th scope="col">Who waits</th>
-                {mayRelease && <th scope="col">Action</th>}
-              </tr>
-            </thead>
-            {answer.rooms.map((room) => (
-              <RoomRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
-            ))}
-          </table>
-        </div>
+        <GroupedTable
+          heads={['Name', 'Who has it', 'Fencing token', 'Time left', 'Who waits', ...(mayRelease ? ['Action'] : [])]}
+        >
+          {answer.rooms.map((room) => (
+            <RoomRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
+          ))}
+        </GroupedTable>
       )}
       {answer !== undefined && answer.rooms.length > 0 && (
         <p class="quiet why">

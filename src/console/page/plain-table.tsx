@@ -1,4 +1,4 @@
-/** A table with a row of headings. A narrow page scrolls it sideways, also by the keyboard. */
+/** A table with a row of headings. On a narrow page each row is a card, with the headings above its values. */
 import type { ComponentChildren, JSX } from 'preact';
 
 interface PlainTableProps {
@@ -9,8 +9,18 @@ interface PlainTableProps {
 
 export function PlainTable({ heads, children }: PlainTableProps): JSX.Element {
   return (
-    <div class="wide" tabIndex={0} role="group" aria-label={`Table: ${heads.join(', ')}`}>
-      <table class="list">
+    <GroupedTable heads={heads}>
+      <tbody>{children}</tbody>
+    </GroupedTable>
+  );
+}
+
+/** The rows come in groups, each a `tbody`. */
+export function GroupedTable({ heads, children }: PlainTableProps): JSX.Element {
+  const labels = Object.fromEntries(heads.map((head, at) => [`--head-${at + 1}`, JSON.stringify(head)]));
+  return (
+    <div class="wide">
+      <table class="list cards" style={labels}>
         <thead>
           <tr>
             {heads.map((head) => (
@@ -20,7 +30,7 @@ export function PlainTable({ heads, children }: PlainTableProps): JSX.Element {
             ))}
           </tr>
         </thead>
-        <tbody>{children}</tbody>
+        {children}
       </table>
     </div>
   );

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { rowsOf } from '../member-rows.ts';
 import { type Service, servicesOf } from '../services.ts';
 import { useKnown } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
 
 export function ServicesView(): JSX.Element | null {
   const { picture } = useKnown();
@@ -11,23 +12,11 @@ export function ServicesView(): JSX.Element | null {
   return (
     <section class="panel" aria-labelledby="services">
       <h1 id="services">Services</h1>
-      <div class="wide">
-        <table class="list">
-          <thead>
-            <tr>
-              <th scope="col">Service</th>
-              <th scope="col">Alive</th>
-              <th scope="col">Zones</th>
-              <th scope="col">Endpoints</th>
-            </tr>
-          </thead>
-          <tbody>
-            {services.map((service) => (
-              <ServiceRow key={service.name} service={service} />
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <PlainTable heads={['Service', 'Alive', 'Zones', 'Endpoints']}>
+        {services.map((service) => (
+          <ServiceRow key={service.name} service={service} />
+        ))}
+      </PlainTable>
     </section>
   );
 }
@@ -39,7 +28,7 @@ function ServiceRow({ service: { name, alive, known, zones, endpoints } }: { rea
         <a href={`#/members?find=${encodeURIComponent(`service:${name}`)}`}>{name === '' ? 'none' : name}</a>
       </th>
       <td>{alive === known ? alive : `${alive} of ${known}`}</td>
-      <td>{zones.map(([zone, count]) => `${zone === '' ? 'no zone' : zone} ${count}`).join(', ')}</td>
+      <td>{zones.map(([zone, count]) => `${count} in ${zone === '' ? 'no zone' : zone}`).join(', ')}</td>
       <td>{endpoints.join(', ')}</td>
     </tr>
   );

@@ -1,4 +1,5 @@
 /** What the page knows: the present picture, and those before it. */
+import { TAG_FEATURES } from '../../model/tags.ts';
 import type { Action } from '../actions.ts';
 import { type Happening, happenedBetween } from '../happenings.ts';
 import type { PictureMessage } from '../messages.ts';
@@ -135,6 +136,7 @@ export function othersOf(picture: Picture | undefined): readonly OtherNode[] {
   const voters = new Set(picture.node.voters);
   return picture.members
     .filter(({ name, status, tags }) => status === 'alive' && name !== picture.node.id && isAddress(tags['ep.http']))
+    .filter(({ tags }) => TAG_FEATURES in tags)
     .sort((a, b) => Number(voters.has(b.name)) - Number(voters.has(a.name)))
     .slice(0, OTHERS_MAX)
     .map(({ name, tags }) => ({ name, url: `${location.protocol}//${tags['ep.http']}` }));

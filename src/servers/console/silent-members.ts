@@ -34,7 +34,7 @@ export class SilentMembers {
 
   /** Those that do not answer while gossip takes them for alive. */
   look(view: NodeView, now: number): readonly string[] {
-    for (const name of this.#before === undefined ? bareVoters(view) : losersBetween(this.#before, view))
+    for (const name of this.#before === undefined ? votersIn(view) : losersBetween(this.#before, view))
       if (name !== view.id && !this.#doubted.has(name) && this.#doubted.size < DOUBTED_MAX)
         this.#doubted.set(name, { isSilent: false, nextAt: now });
     this.#before = view;
@@ -56,10 +56,9 @@ export class SilentMembers {
   }
 }
 
-/** A page may have come here because its own node has just died. */
-function bareVoters({ members, shardMap }: NodeView): readonly string[] {
-  const isBare = (name: string): boolean => shardMap?.owners.every(({ node }) => node !== name) === true;
-  return members.filter(({ name, raft }) => raft === 'Voter' && isBare(name)).map(({ name }) => name);
+/** Asked when the first page comes: it may have come here because its own node has just died. */
+function votersIn({ members }: NodeView): readonly string[] {
+  return members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name);
 }
 
 function losersBetween(before: NodeView, after: NodeView): readonly string[] {

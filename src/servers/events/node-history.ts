@@ -130,7 +130,20 @@ function mapNote(before: ShardMap | undefined, after: ShardMap, conditionOf: Con
   const come = after.owners.filter(({ node, boot }) => !has(before, node, boot)).map(({ node }) => node);
   const { what, text, node } = causeOf(gone, come, conditionOf);
   const who = node === undefined ? {} : { node };
-  return { kind: 'map', what, ...who, moved, text: `${moved} of ${shards} shards have another owner: ${text}` };
+  const resize = moved === 0 ? resizeText(before, after) : undefined;
+  return {
+    kind: 'map',
+    what,
+    ...who,
+    moved,
+    text: resize ?? `${moved} of ${shards} shards have another owner: ${text}`,
+  };
+}
+
+function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap): string | undefined {
+  if (nextShardCount === before.nextShardCount) return undefined;
+  if (nextShardCount !== undefined) return `the number of shards changes from ${shardCount} to ${nextShardCount}`;
+  return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
 }
 
 function causeOf(

@@ -5,7 +5,7 @@ import type { History } from '../../model/ports/history.ts';
 import { needOfMethod } from './method-rights.ts';
 
 /** Need the right `admin`, and change nothing. */
-const READS: readonly string[] = ['ListTokens', 'ReadAudit'];
+const READS: readonly string[] = ['ListTokens', 'ListUsers', 'ReadAudit'];
 /** Fields of requests that name whom or what a command is about. None of them is a secret. */
 const NAMED = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
 

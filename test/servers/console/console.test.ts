@@ -19,7 +19,10 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { FakeAuthStore } from '../management/fake-auth-store.ts';
 import { LineLogger } from '../metrics/sample-node.ts';
 
-const members = ['n1', 'n2', 'n3'].map((name) => ({ name, tags: { 'ep.http': `${name}.example:7950` } }));
+const members = ['n1', 'n2', 'n3'].map((name) => ({
+  name,
+  tags: { 'ep.http': `${name}.example:7950`, 'fn.reads': '1' },
+}));
 const BROWSER = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };
 
 interface Answer {

@@ -8,7 +8,7 @@ import { fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
 const [before, after] = [fakeView({ id: 'n1', leader: 'n2' }), fakeView({ id: 'n1', leader: 'n3' })];
 
-/** Who is silent after each view; `answers` are used up in their order. */
+/** Who is silent after each view; `answers` are used up in their order, the first by n3. */
 async function silentAfter(views: readonly NodeView[], answers: boolean[]): Promise<string[]> {
   const silent = new SilentMembers(
     () => undefined,
@@ -25,18 +25,18 @@ async function silentAfter(views: readonly NodeView[], answers: boolean[]): Prom
 
 describe('members that may be gone', () => {
   it('do not include a leader that has stepped down, which is asked once', async () => {
-    assert.deepEqual(await silentAfter([before, before, after, after], [true]), ['', '', '', '']);
+    assert.deepEqual(await silentAfter([before, before, after, after], [true, true]), ['', '', '', '']);
   });
 
   it('include a former leader until it answers again, or gossip knows', async () => {
-    assert.deepEqual(await silentAfter([before, after, after], [false, true]), ['', 'n2', '']);
+    assert.deepEqual(await silentAfter([before, after, after], [true, false, true]), ['', 'n2', '']);
     const known = { ...after, members: after.members.map((member) => ({ ...member, status: 'failed' as const })) };
-    assert.deepEqual(await silentAfter([before, after, known], [false]), ['', 'n2', '']);
+    assert.deepEqual(await silentAfter([before, after, known], [true, false]), ['', 'n2', '']);
   });
 
   it('include who has lost its shards, also just before the page came', async () => {
     const bare = { ...before, shardMap: fakeShardMap(['n1', 'n2'], 10) };
-    assert.deepEqual(await silentAfter([before, bare], [false]), ['', 'n3']);
+    assert.deepEqual(await silentAfter([before, bare], [true, false]), ['', 'n3']);
     assert.deepEqual(await silentAfter([bare], [false]), ['n3']);
   });
 });
