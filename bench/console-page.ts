@@ -2,6 +2,7 @@
  * How the console draws a large cluster: time to the first paint, and the time between two frames while the members are scrolled and changes come ten
  * times a second. The cluster is simulated in this process. `node dist/bench/console-page.js --members 3000 --shards 10000`.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { largeConsole } from '../test/e2e/large-console.ts';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
@@ -14,6 +15,8 @@ const words = wordsOf({
   opens: { fallback: 10, least: 1, most: 1_000 },
 });
 const CHANGE_MS = 100;
+/** To look for a text takes time from the page, so that waits until it is painted. */
+const PAINT_MS = 1_000;
 
 async function open(browser: Browser, url: string): Promise<Page> {
   const page = await (await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
@@ -26,13 +29,17 @@ async function main(): Promise<void> {
   await using large = await largeConsole(words);
   const browser = await startChromium();
   const paints: number[] = [];
+  const wholes: number[] = [];
   for (let round = 0; round < words.opens; round++) {
     const page = await open(browser, large.url);
+    await sleep(PAINT_MS);
     await page.getByText('What happened').first().waitFor();
     paints.push(await page.evaluate(paintedAt));
+    wholes.push(await page.evaluate(verdictPaintedAt));
     await page.close();
   }
   printSpread('first paint', paints, 'ms');
+  printSpread('the verdict is painted', wholes, 'ms');
   for (const view of ['members', '']) {
     const page = await open(browser, `${large.url}#/${view}`);
     await page.locator(view === '' ? 'canvas' : '.scroll').waitFor();
@@ -55,6 +62,14 @@ function paintedAt(): number {
     readonly performance: { getEntriesByType(type: 'paint'): readonly { readonly startTime: number }[] };
   };
   return clock.getEntriesByType('paint').at(-1)?.startTime ?? Number.NaN;
+}
+
+/** Runs in the page. The verdict is its largest text. */
+function verdictPaintedAt(): Promise<number> {
+  return new Promise((resolve) => {
+    const observer = new PerformanceObserver((list) => resolve(list.getEntries().at(-1)?.startTime ?? Number.NaN));
+    observer.observe({ type: 'largest-contentful-paint' as never, buffered: true });
+  });
 }
 
 /** Runs in the page. Milliseconds between frames, for five seconds. */

@@ -18,7 +18,7 @@ const QUIET_MS = 20_000;
 
 const words = wordsOf({
   pages: { fallback: 10, least: 1, most: 40 },
-  view: { choices: ['overview', 'members'] },
+  view: { choices: ['overview', 'members', 'routing', 'member/n1'] },
   nodes: { fallback: 3, least: 3, most: 30 },
   rounds: { fallback: 5, least: 1, most: 100 },
   seconds: { fallback: 60, least: 5, most: 3_600 },
@@ -27,19 +27,24 @@ const words = wordsOf({
 interface Cost {
   /** Of one core. */
   readonly percent: number;
+  /** Less that of the other follower, which has no page: what a node needs changes from minute to minute. */
+  readonly beyondTwin: number;
   readonly rssMiB: number;
 }
 
 const COSTS: readonly (readonly [name: string, unit: string, value: (cost: Cost) => number])[] = [
   ['processor', '% of one core', ({ percent }) => percent],
+  ['processor, beyond the other follower', '% of one core', ({ beyondTwin }) => beyondTwin],
   ['memory (RSS)', 'MiB', ({ rssMiB }) => rssMiB],
 ];
 
-async function costOf(node: Funknode): Promise<Cost> {
-  const [from, at] = [node.use(), performance.now()];
+async function costOf(node: Funknode, twin: Funknode): Promise<Cost> {
+  const [from, twinFrom, at] = [node.use(), twin.use(), performance.now()];
   await sleep(words.seconds * 1_000);
   const to = node.use();
-  return { percent: ((to.cpuMs - from.cpuMs) / (performance.now() - at)) * 100, rssMiB: to.rssMiB };
+  const percentOf = (cpuMs: number): number => (cpuMs / (performance.now() - at)) * 100;
+  const percent = percentOf(to.cpuMs - from.cpuMs);
+  return { percent, beyondTwin: percent - percentOf(twin.use().cpuMs - twinFrom.cpuMs), rssMiB: to.rssMiB };
 }
 
 async function main(): Promise<void> {
@@ -49,17 +54,18 @@ async function main(): Promise<void> {
   const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonVoters: words.nodes - 3 });
   // By their log lines: a question to the management port would load what the page may need, too.
   const formed = await whenOperational(nodes, words.nodes, FORM_MS);
-  const node = nodes.find(({ id, standing }) => id !== standing.leader);
-  if (formed === undefined || node === undefined) throw new Error(`did not form\n${lastWords(nodes)}`);
+  const [node, twin] = nodes.filter(({ id, standing }) => id !== standing.leader);
+  if (formed === undefined || node === undefined || twin === undefined)
+    throw new Error(`did not form\n${lastWords(nodes)}`);
   const browser = await startChromium();
   await sleep(QUIET_MS);
   const [without, withPage]: [Cost[], Cost[]] = [[], []];
   for (let round = 0; round < words.rounds; round++) {
-    without.push(await costOf(node));
+    without.push(await costOf(node, twin));
     const pages: Page[] = [];
     // One by one: on a busy machine a browser that opens many is too slow for the node's limit for a request.
     while (pages.length < words.pages) pages.push(await openPage(browser, node));
-    withPage.push(await costOf(node));
+    withPage.push(await costOf(node, twin));
     await Promise.all(pages.map((page) => page.close()));
     print(
       `round ${round + 1}: ${told(without.at(-1))} without, ${told(withPage.at(-1))} with the pages, load ${load()}`,
@@ -79,7 +85,7 @@ async function openPage(browser: Browser, node: Funknode): Promise<Page> {
   context.setDefaultTimeout(FORM_MS);
   const page = await context.newPage();
   await page.goto(`http://${node.endpoint('ep.http')}/#/${words.view}`);
-  await page.locator('canvas, .scroll').waitFor();
+  await page.locator('main h1').waitFor();
   return page;
 }
 

@@ -87,10 +87,9 @@ function shardPicture(map: MapPart): ShardPicture {
 
 function columnOf(text: string): Uint16Array {
   const bytes = atob(text);
-  return Uint16Array.from(
-    { length: bytes.length / 2 },
-    (_, at) => bytes.charCodeAt(2 * at) + 256 * bytes.charCodeAt(2 * at + 1),
-  );
+  const column = new Uint16Array(bytes.length / 2);
+  for (let at = 0; at < column.length; at++) column[at] = bytes.charCodeAt(2 * at) + 256 * bytes.charCodeAt(2 * at + 1);
+  return column;
 }
 
 /** Undefined when there is no such shard. */

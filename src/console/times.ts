@@ -1,9 +1,5 @@
 /** Times and numbers as people read them. */
 
-// Each is made once: with `toLocaleString`, a long list takes longer than a frame.
-const COUNT = new Intl.NumberFormat('en');
-const DAY = new Intl.DateTimeFormat('en-GB', { weekday: 'short', day: 'numeric', month: 'long' });
-
 export function ageText(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1_000));
   if (seconds < 60) return `${seconds} s`;
@@ -21,7 +17,8 @@ export function leftText(ms: number): string {
 
 /** `10,000`, whatever the language of the browser: the page is in English. */
 export function countText(count: number): string {
-  return COUNT.format(count);
+  // `Intl` would load its tables before the first paint.
+  return String(count).replace(/(?<!\..*)\B(?=(?:\d{3})+(?:\.|$))/g, ',');
 }
 
 export function msText(ms: number): string {
@@ -41,5 +38,5 @@ export function isSameDay(a: number, b: number): boolean {
 
 /** `Mon 3 March`, in the time of the reader. */
 export function dayText(at: number): string {
-  return DAY.format(at);
+  return new Date(at).toLocaleDateString('en-GB', { weekday: 'short', day: 'numeric', month: 'long' });
 }

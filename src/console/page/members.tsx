@@ -99,7 +99,9 @@ export function MembersView(): JSX.Element | null {
           </div>
         }
       >
-        {(row) => <Cells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />}
+        {(row) => (
+          <KeptCells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />
+        )}
       </Rows>
     </section>
   );
@@ -130,6 +132,14 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
         {vitals?.version ?? unknown}
       </div>
     </>
+  );
+}
+
+/** While the table is scrolled, rows that stay are not drawn anew. */
+function KeptCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
+  return useMemo(
+    () => <Cells row={row} vitals={vitals} now={now} />,
+    [...Object.values(row), vitals, ageText(now - row.since)],
   );
 }
 

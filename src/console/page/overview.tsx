@@ -1,7 +1,7 @@
 /** The first view: is all well, and if not, what is to be done? */
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
-import { findingsOf, type Finding, spareVoters } from '../../model/verdict.ts';
+import { type ClusterFacts, findingsOf, type Finding, spareVoters } from '../../model/verdict.ts';
 import { factsOf, type Picture } from '../picture.ts';
 import { ageText, countText } from '../times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../vitals.ts';
@@ -15,10 +15,11 @@ import { useVitals } from './use-vitals.ts';
 export function Overview(): JSX.Element | null {
   const { picture } = useKnown();
   if (picture === undefined) return null;
+  const facts = factsOf(picture);
   return (
     <>
-      <Verdict picture={picture} />
-      <Facts picture={picture} />
+      <Verdict facts={facts} />
+      <Facts picture={picture} facts={facts} />
       <div class="columns">
         <ShardsPanel picture={picture} />
         <Timeline />
@@ -37,8 +38,8 @@ const WORDS: Readonly<Record<Finding['severity'], string>> = {
   well: 'All is well',
 };
 
-function Verdict({ picture }: { readonly picture: Picture }): JSX.Element {
-  const [worst, ...others] = findingsOf(factsOf(picture));
+function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
+  const [worst, ...others] = findingsOf(facts);
   return (
     <section class={`verdict ${worst.severity}`} aria-labelledby="verdict">
       <div role="status">
@@ -95,9 +96,8 @@ function Advice({ finding: { advice, forMs } }: { readonly finding: Finding }): 
   );
 }
 
-function Facts({ picture }: { readonly picture: Picture }): JSX.Element {
+function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: ClusterFacts }): JSX.Element {
   const { node, map } = picture;
-  const facts = factsOf(picture);
   const alive = facts.members.filter(({ status }) => status === 'alive').length;
   const failed = facts.members.filter(({ status }) => status === 'failed').length;
   const spare = spareVoters(facts);

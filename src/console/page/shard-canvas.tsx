@@ -80,24 +80,48 @@ function draw(
   canvas.style.height = `${height}px`;
   const context = canvas.getContext('2d');
   if (context === null) return;
-  const styles = groups.map((group) => colours.of(group, lit === undefined || lit === group ? 1 : PALE));
+  const inks = inksOf(groups.map((group) => colours.of(group, lit === undefined || lit === group ? 1 : PALE)));
   context.scale(scale, scale);
-  // By owner, since each change of colour costs more than a cell.
-  for (const [owner, shards] of shardsByOwner(map).entries()) {
-    context.fillStyle = styles[owner] ?? 'transparent';
-    for (const shard of shards)
-      context.fillRect((shard % columns) * cell, Math.floor(shard / columns) * cell, cell - gap, cell - gap);
+  context.imageSmoothingEnabled = false;
+  context.drawImage(smallPicture(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);
+  if (gap > 0) {
+    for (let x = cell - gap; x < width; x += cell) context.clearRect(x, 0, gap, height);
+    for (let y = cell - gap; y < height; y += cell) context.clearRect(0, y, width, gap);
   }
-  const low = Math.floor(cell / 2);
-  for (const shard of low === 0 ? [] : moved)
-    context.clearRect((shard % columns) * cell, Math.floor(shard / columns) * cell, cell, low);
   if (marked !== undefined && marked < map.shardCount) mark(context, grid, marked, getComputedStyle(canvas).color);
 }
 
-function shardsByOwner({ owners, ownerOf, shardCount }: ShardPicture): readonly (readonly number[])[] {
-  const shards = owners.map((): number[] => []);
-  for (let shard = 0; shard < shardCount; shard++) shards[ownerOf[shard] ?? 0]?.push(shard);
-  return shards;
+/** Colours of CSS as pixels. */
+function inksOf(styles: readonly string[]): Uint32Array {
+  const width = Math.max(1, styles.length);
+  const context = new OffscreenCanvas(width, 1).getContext('2d', { willReadFrequently: true });
+  if (context === null) return new Uint32Array();
+  for (const [at, style] of styles.entries()) {
+    context.fillStyle = style;
+    context.fillRect(at, 0, 1, 1);
+  }
+  return new Uint32Array(context.getImageData(0, 0, width, 1).data.buffer);
+}
+
+/** Two pixels for each shard, one above the other: a rectangle for each takes longer than a frame. */
+function smallPicture(
+  { columns, rows }: ShardGrid,
+  { ownerOf, shardCount }: ShardPicture,
+  inks: Uint32Array,
+  low: readonly number[],
+): OffscreenCanvas {
+  const image = new ImageData(columns, 2 * rows);
+  const pixels = new Uint32Array(image.data.buffer);
+  const upperOf = (shard: number): number => 2 * shard - (shard % columns);
+  for (let shard = 0; shard < shardCount; shard++) {
+    const ink = inks[ownerOf[shard] ?? 0] ?? 0;
+    pixels[upperOf(shard)] = ink;
+    pixels[upperOf(shard) + columns] = ink;
+  }
+  for (const shard of low) pixels[upperOf(shard)] = 0;
+  const small = new OffscreenCanvas(image.width, image.height);
+  small.getContext('2d')?.putImageData(image, 0, 0);
+  return small;
 }
 
 function mark(context: CanvasRenderingContext2D, { columns, cell }: ShardGrid, shard: number, colour: string): void {
