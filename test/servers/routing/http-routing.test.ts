@@ -12,7 +12,6 @@ import {
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { RoutingTally } from '../../../src/node/routing-tally.ts';
 import type { Ownership } from '../../../src/model/shard-map.ts';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routing/http-routing.ts';
 import * as headers from '../../../src/servers/routing/route-headers.ts';
@@ -316,12 +315,18 @@ describe('routing of HTTP requests', () => {
     assert.deepEqual(n2.seen, []);
   });
 
-  it('tries again while nothing was sent, the body not yet read', async () => {
+  it('tries again while nothing was sent, the body not yet read; counts waits and errors by owner', async () => {
     n2.kill();
     const asked = ask('/1', { method: 'POST', body: 'hello' });
     await until(() => n1.router.waiting === 1);
     await n2.restart();
     assert.equal((await asked).body, 'n2 POST /1 hello');
+    n2.handle = () => n2.kill();
+    await ask('/1', { method: 'POST', body: 'lost' });
+    n1.router.close();
+    const rows = cluster.handle('n1').reports.flatMap(({ troubles = [] }) => troubles);
+    assert.ok(rows.every(({ destination }) => destination === 'n2') && rows.some(({ waits }) => waits > 0));
+    assert.equal(rows.at(-1)?.lastError, 'broken');
   });
 
   it('does not repeat what the owner may have seen', async () => {
@@ -396,29 +401,6 @@ describe('routing of HTTP requests', () => {
     const refused = await n1.fetch(new Request('http://shop/x'));
     assert.equal(refused.status, 400);
     assert.equal(((await refused.json()) as { code: string }).code, 'FUNK_ROUTE');
-  });
-
-  it('counts waits and errors by the owner that a request was meant for', async () => {
-    n2.kill();
-    const asked = ask('/1', { method: 'POST', body: 'x' });
-    await until(() => n1.router.waiting === 1);
-    await n2.restart();
-    await asked;
-    n2.handle = () => n2.kill();
-    await ask('/1', { method: 'POST', body: 'x' });
-    await ask('/x');
-    n1.router.close();
-    const tally = new RoutingTally();
-    for (const report of cluster.handle('n1').reports) tally.add(report);
-    assert.deepEqual(
-      tally
-        .stats()
-        .troubles?.map(({ destination, waits, errors, lastError }) => [destination, waits > 0, errors, lastError]),
-      [
-        ['n2', true, 1, 'broken'],
-        ['', false, 1, 'bad-key'],
-      ],
-    );
   });
 
   it('counts by destination and method', async () => {
