@@ -19,11 +19,13 @@ export async function largeConsole(size: { readonly members: number; readonly sh
   const members = Array.from({ length: size.members }, (_, at) => ({
     name: `node-${String(at).padStart(4, '0')}`,
     raft: at < 5 ? ('Voter' as const) : ('Nonvoter' as const),
-    tags: { zone: 'abc'.charAt(at % 3), rack: String(at % 40), 'fn.reads': '1', 'ep.http': '' },
+    tags: { zone: 'abc'.charAt(at % 3), rack: String(at % 40), 'fn.reads': '1' },
   }));
   const owners = members.slice(0, 200).map(({ name }) => name);
   const view = fakeView({ id: 'node-0000', leader: 'node-0001', members });
   const handle = new FakeNodeHandle({ ...view, shardMap: fakeShardMap(owners, size.shards) });
+  // The budget of questions to members fills with the time.
+  handle.now = () => handle.monotonicMs + performance.now();
   const console = new Console({
     handle,
     files: new PageFiles(),
