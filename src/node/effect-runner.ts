@@ -111,6 +111,10 @@ export class EffectRunner implements Performer {
         links.gather(effect.to, effect.endpoint, effect.bytes, effect.when);
         return;
       case 'persist':
+        // The way over the disks of the others is the longer one.
+        links.flush();
+        this.#useStorage(effect);
+        return;
       case 'saveSnapshot':
       case 'installSnapshot':
       case 'identify':
