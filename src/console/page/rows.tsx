@@ -18,6 +18,14 @@ interface RowsProps<Row> {
   readonly children: (row: Row) => ComponentChildren;
 }
 
+/** At once: the browser would glide through thousands of rows, and on a page that has just been drawn it may drop the move. */
+function jump(event: KeyboardEvent): void {
+  if (event.key !== 'Home' && event.key !== 'End') return;
+  event.preventDefault();
+  const box = event.currentTarget as HTMLElement;
+  box.scrollTop = event.key === 'Home' ? 0 : box.scrollHeight;
+}
+
 export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: RowsProps<Row>): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   const [seen, setSeen] = useState({ top: 0, height: 800 });
@@ -43,7 +51,7 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
   const last = Math.min(rows.length, seen.top + Math.ceil(seen.height / ROW_HEIGHT) + SPARE);
   return (
     <div class="rows" role="table" aria-label={label} aria-rowcount={rows.length + 1}>
-      <div class="scroll" ref={box} onScroll={look} tabIndex={0} role="rowgroup" aria-label={label}>
+      <div class="scroll" ref={box} onScroll={look} onKeyDown={jump} tabIndex={0} role="rowgroup" aria-label={label}>
         {header}
         <div role="presentation" style={{ height: `${first * ROW_HEIGHT}px` }} />
         {rows.slice(first, last).map((row, place) => (
