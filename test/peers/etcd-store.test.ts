@@ -13,7 +13,7 @@ import { answerOf, eventOf, type Json, requestOf, watchOf } from './etcd-json.ts
 import { EtcdMembers } from './etcd-members.ts';
 import { pause, peerOrSkip, until } from './peer.ts';
 
-const SEEDS: number = budget({ full: 5, long: 200 });
+const SEEDS: number = budget({ full: 20, long: 200 });
 const FIRST_SEED = Number(process.env['FUNKNODE_SEED'] ?? 1);
 const STEPS = 200;
 const DELETE_ALL: StoreOperation = {

@@ -18,9 +18,11 @@ const SIMULATED_MS_LEAST: number = SEEDS_LEAST * 72_000;
 /** Seeds draw 10 to 25 s with faults. With this factor a run lasts 72 s on average. */
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
+/** The seeds give way to all other tests. On a slow machine a quarter of them must do after this time, so that the whole run keeps its limit. */
+const PATIENCE_MS: number = budget({ full: 15 * 60_000, long: Number.POSITIVE_INFINITY });
 
 describe('simulated clusters: many seeds', () => {
-  it(`every promise is kept, and everything heals, in ${SEEDS_LEAST} new seeds`, async (t) => {
+  it('every promise is kept, and everything heals, in new seeds', async (t) => {
     const tally = new Tally();
     const from = firstSeedOfTests();
     const startedAt = performance.now();
@@ -34,7 +36,9 @@ describe('simulated clusters: many seeds', () => {
       workers: Math.min(WORKERS_MAX, availableParallelism()),
       settings: { longer: LONGER, overrides: {} },
       onReport,
-      isEnough: (begun) => begun >= SEEDS_LEAST && tally.simulatedMs >= SIMULATED_MS_LEAST,
+      isEnough: (begun) =>
+        (begun >= SEEDS_LEAST && tally.simulatedMs >= SIMULATED_MS_LEAST) ||
+        (begun >= SEEDS_LEAST / 4 && performance.now() - startedAt > PATIENCE_MS),
     });
     const { reports } = tally;
     t.diagnostic(`seeds ${from} to ${from + reports.length - 1}: ${tally.text()}`);

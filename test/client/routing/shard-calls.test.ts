@@ -200,6 +200,9 @@ describe('a shard that has moved', () => {
     // The first refusal comes over a connection that is yet to be made.
     for (const end = performance.now() + 60_000; refusals === 0 && performance.now() < end; ) await sleep(5);
     await sleep(150);
+    // The call may just be on its way once more.
+    for (const end = performance.now() + 60_000; at.calls.counts().waiting === 0 && performance.now() < end; )
+      await sleep(1);
     assert.equal(at.calls.counts().waiting, 1);
     const began = performance.now();
     show(at, ['b'], 50);
