@@ -416,7 +416,7 @@ export class Replica {
     }
     this.#followers.remember(entry);
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
-    this.snapshots.onEntry(entry.data.length);
+    this.snapshots.onEntry(entry.index, entry.data.length);
     this.#context.ownMember.onCommand(entry, applied, now, effects);
     if (this.#checksums.isDue(entry.index))
       this.stopReason ??= this.#checksums.onApplied(entry.index, this.state.digest(this.#shardImage()), effects);

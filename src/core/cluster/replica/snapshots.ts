@@ -84,8 +84,8 @@ export class Snapshots {
 
   // Taking them.
 
-  onEntry(bytes: number): void {
-    this.#schedule.onEntry(bytes);
+  onEntry(index: LogIndex, bytes: number): void {
+    this.#schedule.onEntry(index, bytes);
   }
 
   /** All committed entries through `index` are applied. */
@@ -119,7 +119,7 @@ export class Snapshots {
     const image = this.#replica.image();
     if (image === undefined) return;
     const { meta, steps } = image;
-    const keepFrom = this.#schedule.begin(appliedIndex);
+    const keepFrom = this.#schedule.begin(appliedIndex, state.kv.imageBytes);
     this.#work.begin(steps, now, effects, (bytes, at, out) => this.#save({ meta, bytes }, keepFrom, at, out));
   }
 
