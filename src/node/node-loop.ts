@@ -2,6 +2,7 @@
  * The loop that owns the node's core. Sockets, disk and callers only put inputs in its inbox. A turn takes all of them, then performs the
  * collected effects, so that sends and disk writes are batched (raft.md 12.1).
  */
+import { InFlightMap } from '../base/in-flight-map.ts';
 import type { MonotonicMs } from '../base/machine.ts';
 import type { Cluster } from '../core/cluster/cluster.ts';
 import type {
@@ -51,13 +52,13 @@ export class NodeLoop {
   #inbox: ClusterInput[] = [];
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
-  readonly #kvWaiting: Map<RequestId, (answer: KvAnswer) => void> = new Map();
+  readonly #kvWaiting: InFlightMap<RequestId, (answer: KvAnswer) => void> = new InFlightMap();
   readonly watches: StoreWatches;
   /** Why this node may not read or write keys; undefined if it may. */
   keysRefusal: string | undefined;
   /** The requests to the key-value store that the next turn takes together; undefined when there is none yet. */
   #kvRequests: KvCall[] | undefined;
-  readonly #storeWaiting: Map<RequestId, (answer: StoreAnswer) => void> = new Map();
+  readonly #storeWaiting: InFlightMap<RequestId, (answer: StoreAnswer) => void> = new InFlightMap();
   /** The same for requests of clients of etcd. */
   #storeRequests: StoreCall[] | undefined;
   readonly #turnListeners: Set<() => void> = new Set();

@@ -63,7 +63,7 @@ export class Cells {
     if (page.freed === NO_CELL) {
       const place = (page.fresh * cellBytes) / 8;
       page.fresh += 1;
-      return page.number * 2 ** PLACE_BITS + place;
+      return page.number * (PLACE_MASK + 1) + place;
     }
     const address = page.freed;
     page.freed = page.words[placeOf(address) * 2] as number;
@@ -135,6 +135,6 @@ export function placeOf(address: CellAddress): number {
 
 /** Rounded up by an eighth at most, to a multiple of 8. */
 function cellBytesFor(bytes: number): number {
-  const step = Math.max(8, 2 ** (31 - Math.clz32(bytes) - 3));
+  const step = 1 << Math.max(3, 31 - Math.clz32(bytes) - 3);
   return Math.ceil(bytes / step) * step;
 }

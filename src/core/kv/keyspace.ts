@@ -21,7 +21,7 @@ import { type NewRecord, Records } from './records.ts';
 /** The revision of an empty store, as in etcd. */
 export const FIRST_REVISION = 1;
 /** Counted for each key beside its bytes, so that many small keys are limited as well. */
-const KEY_OVERHEAD_BYTES = 64;
+export const KEY_OVERHEAD_BYTES = 64;
 /** Records freed in one step, beside twice as many as were written since the last: a few milliseconds. */
 const FREED_AT_ONCE = 2_048;
 

@@ -44,8 +44,8 @@ export interface RestoredKv extends KvImage {
   readonly auth: Auth;
 }
 
-/** Keys in one step of writing or reading an image: a few milliseconds. */
-const STEP_MAX = 1_000;
+/** Keys in one step of writing or reading an image: about a millisecond, and several where the kernel is slow to give memory. */
+const STEP_MAX = 500;
 
 /** Reads an image in steps, for {@link Kv.replaceBy}. Throws {@link DecodeError}. */
 export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {

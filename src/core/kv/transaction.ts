@@ -19,7 +19,7 @@ import {
 import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { problemOfRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
-import type { Keyspace } from './keyspace.ts';
+import { KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
 
 export type Refused = { readonly kind: 'refused'; readonly code: 'INVALID' | 'NO_SPACE'; readonly reason: string };
 
@@ -77,7 +77,9 @@ export function growthBy(keys: Keyspace, operation: StoreOperation): number {
 }
 
 function write(keys: Keyspace, step: Step, bytesMax: number, noSpace: string): KvResult | Refused {
-  const growth = growthOf(keys, step);
+  // Far from the limit a put needs no second search for its key.
+  const fits = step.kind === 'put' && keys.bytes + step.key.length + step.value.length + KEY_OVERHEAD_BYTES <= bytesMax;
+  const growth = fits ? 0 : growthOf(keys, step);
   if (growth > 0 && keys.bytes + growth > bytesMax) return { kind: 'refused', code: 'NO_SPACE', reason: noSpace };
   const result = perform(keys, step, keys.revision + 1);
   if (result.kind === 'refused') keys.rollBack();

@@ -1,4 +1,5 @@
 /** The log store of the node: encodes batches here, and writes them in a thread of its own. raft.md 11, 12.2. */
+import { InFlightMap } from '../../base/in-flight-map.ts';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
@@ -40,7 +41,7 @@ export class DiskLog implements LogStore {
   readonly #link: LogLink;
   readonly #stats: OwnStorageStats = emptyStorageStats();
   /** By request id, oldest first; limited by the number of uncommitted entries in the core. */
-  readonly #waiting: Map<number, Waiting> = new Map();
+  readonly #waiting: InFlightMap<number, Waiting> = new InFlightMap();
   readonly #pool: BytePool = new BytePool();
   #clusterId: ClusterId | undefined;
   #nextId = 1;

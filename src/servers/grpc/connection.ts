@@ -2,6 +2,7 @@
  * One connection of HTTP/2 with gRPC calls on it, without its socket: bytes go in by `receive`, frames come out in `sender.output`, and methods are called.
  * A client that breaks the protocol or a limit gets GOAWAY with the reason.
  */
+import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { Peer } from '../../model/access.ts';
 import { Call, type CallHost } from './call.ts';
 import type { GrpcMethods } from './grpc-call.ts';
@@ -68,7 +69,7 @@ export class Connection implements CallHost, FrameSink {
   readonly #onFault: (() => void) | undefined;
   readonly #frames: FrameReader;
   readonly #heads: RequestHeads;
-  readonly #calls: Map<number, Call> = new Map();
+  readonly #calls: InFlightMap<number, Call> = new InFlightMap();
   readonly #resets: RateLimit;
   readonly #emptyFrames: RateLimit;
   readonly #openedAt: number;

@@ -68,11 +68,11 @@ export class MessageReader {
     return this.#bytes.readUInt32BE(this.#at + 1);
   }
 
-  /** Room for `count` bytes more. It doubles, up to the end of the message, so that memory follows what has come, not what was announced. */
+  /** Room for `count` bytes more. It grows fourfold, up to the end of the message, so that memory follows what has come, not what was announced. */
   #own(count: number): void {
     if (this.#isOwn && this.#end + count <= this.#bytes.length) return;
     const needed = this.unread + count;
-    const room = this.missing >= count ? Math.min(this.missing - count, needed) : needed;
+    const room = this.missing >= count ? Math.min(this.missing - count, 3 * needed) : needed;
     const renewed = Buffer.allocUnsafeSlow(needed + room);
     this.#end = this.#bytes.copy(renewed, 0, this.#at, this.#end);
     this.#at = 0;

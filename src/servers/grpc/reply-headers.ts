@@ -125,7 +125,7 @@ function field(kind: number, name: string, value: string): Buffer {
 
 /** RFC 7541 5.1. */
 function integer(kind: number, prefixBits: number, value: number): Buffer {
-  const most = 2 ** prefixBits - 1;
+  const most = (1 << prefixBits) - 1;
   if (value < most) return Buffer.from([kind | value]);
   const bytes = [kind | most];
   let rest = value - most;

@@ -143,11 +143,11 @@ function readList<T>(reader: ByteReader, readOne: () => T): T[] {
 
 /** One bit for each, the first one the lowest. */
 function writeFlags(out: ByteWriter, flags: readonly boolean[]): void {
-  out.u8(flags.reduce((bits, flag, at) => bits + (flag ? 2 ** at : 0), 0));
+  out.u8(flags.reduce((bits, flag, at) => bits + (flag ? 1 << at : 0), 0));
 }
 
 function readFlags(reader: ByteReader, count: number): number {
   const bits = reader.u8();
-  if (bits >= 2 ** count) throw new DecodeError(`flags ${bits} of an operation are unknown`);
+  if (bits >= 1 << count) throw new DecodeError(`flags ${bits} of an operation are unknown`);
   return bits;
 }

@@ -2,6 +2,7 @@
  * Requests to the key-value store that another node must serve: sent to it over the link between nodes, those of a turn together. A write that
  * gets no answer has an unknown outcome and is never sent again by this node; a client that has a session may repeat it.
  */
+import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { ForwardedAnswer, ForwardedRequest } from '../../../wire/peer/peer-message.ts';
@@ -27,7 +28,7 @@ export class KvForwarding {
   readonly #pending: PendingRequests;
   /** Begins at random, so that an answer to an earlier run of this node is not taken for one to this run. */
   #nextId: number | undefined;
-  readonly #sent: Map<number, Sent> = new Map();
+  readonly #sent: InFlightMap<number, Sent> = new InFlightMap();
   readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
   readonly #pace: Pace = new Pace();
   /** Messages with requests, less those with answers. */
@@ -96,7 +97,7 @@ export class KvForwarding {
   tick(now: MonotonicMs): void {
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    for (const [id, { request, deadline }] of this.#sent) {
+    for (const [id, { request, deadline }] of this.#sent.entries()) {
       if (deadline > now) {
         this.#dueAt = Math.min(this.#dueAt, deadline);
         continue;

@@ -2,6 +2,7 @@
  * Writes to the key-value store on the leader: those of one turn become one entry of the log, and each is answered when that entry is applied here.
  * A request ends as committed, refused before it was appended, or unknown (raft.md 6.3; I-22).
  */
+import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
 import type { KvReply } from '../../../model/kv.ts';
@@ -33,7 +34,7 @@ export class KvProposals {
   #gathered: OpenRequest[] = [];
   #hasStoreRequests = false;
   /** Proposed and not applied yet, by log index. */
-  readonly #proposed: Map<LogIndex, Batch> = new Map();
+  readonly #proposed: InFlightMap<LogIndex, Batch> = new InFlightMap();
   readonly #indexOf: Map<RequestId, LogIndex> = new Map();
   /** Set while Raft is given a proposal: it may refuse it within that call. */
   #taking: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
@@ -114,14 +115,14 @@ export class KvProposals {
 
   /** A snapshot has replaced the state through `index`. It holds the results of those entries, and no replies. */
   onSnapshot(index: LogIndex): void {
-    for (const at of this.#proposed.keys())
+    for (const [at] of this.#proposed.entries())
       if (at <= index) this.#giveUp(at, 'a snapshot has replaced the log entry of this request');
   }
 
   /** This node has left the cluster. */
   end(reason: string): void {
     for (const { asker } of this.#gathered.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
-    for (const index of this.#proposed.keys()) this.#giveUp(index, reason);
+    for (const [index] of this.#proposed.entries()) this.#giveUp(index, reason);
     this.#indexOf.clear();
   }
 

@@ -121,7 +121,7 @@ export class HpackDecoder {
   }
 
   #integer(prefixBits: number): number {
-    const most = 2 ** prefixBits - 1;
+    const most = (1 << prefixBits) - 1;
     let value = (this.#bytes[this.#at++] as number) & most;
     if (value < most) return value;
     for (let count = 0; count < INTEGER_BYTES_MAX && this.#at < this.#end; count++) {
