@@ -1,11 +1,17 @@
 /** Runs a program from the one file that the build makes of all its modules, with the code that V8 has compiled: in half the time that the modules take. */
-import { readFileSync, statSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 
 /** `dist/` when compiled. */
 const BASE: URL = new URL('../', import.meta.url);
+
+/**
+ * Files are read into far more memory than they need, of which only what is used counts. When glibc is given back a block of up to 32 MiB, it keeps twice
+ * as much free memory for each thread from then on: an idle node had 5 MiB more.
+ */
+const READING_BYTES: number = 33 * 1024 * 1024;
 
 type Bundle = (
   require: NodeJS.Require,
@@ -36,9 +42,11 @@ export function runBundle(script: Script): unknown {
 
 function compiled(name: string): Script {
   const file = fileOf(name);
-  const cachedData = readIfThere(`${file}.cache`);
+  const memory = Buffer.allocUnsafeSlow(READING_BYTES);
+  const text = readInto(memory, file).toString('latin1');
+  const cachedData = readIfThere(memory, `${file}.cache`);
   // V8 compiles anew what another version of it has compiled.
-  return new Script(readFileSync(file, 'latin1'), { filename: file, ...(cachedData && { cachedData }) });
+  return new Script(text, { filename: file, ...(cachedData && { cachedData }) });
 }
 
 function fileOf(name: string): string {
@@ -62,9 +70,20 @@ function areModulesWanted(file: string): boolean {
   );
 }
 
-function readIfThere(path: string): Buffer | undefined {
+function readInto(memory: Buffer, path: string): Buffer {
+  const fd = openSync(path, 'r');
   try {
-    return readFileSync(path);
+    let size = 0;
+    for (let count = -1; count !== 0; size += count) count = readSync(fd, memory, size, memory.length - size, size);
+    return memory.subarray(0, size);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+function readIfThere(memory: Buffer, path: string): Buffer | undefined {
+  try {
+    return readInto(memory, path);
   } catch {
     return undefined;
   }
