@@ -69,7 +69,6 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   rxjs: ['src/servers/events', 'src/node', 'examples'],
   commander: ['cmd', 'examples'],
   yaml: ['cmd'],
-  zod: ['src/config', 'cmd'],
   pino: ['cmd'],
   'pino-pretty': ['cmd'],
   picocolors: ['cmd', 'examples', 'bench'],

@@ -5,7 +5,6 @@
  * A new option needs its type in {@link PlainValues}, its row in `TABLE`, and a line in `NodeOptions` for users of the library; the compiler asks for
  * each. `NodeConfig` then has its value.
  */
-import type { z } from 'zod';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { HandlerSpec } from '../servers/events/handler-spec.ts';
 import type { NodeId } from '../model/ids.ts';
@@ -47,6 +46,7 @@ import {
   whole,
   matching,
 } from './option-values.ts';
+import { Refusal, type Schema } from './schema.ts';
 
 export type { OptionMeta };
 export type MetricsSink = 'prometheus' | 'none';
@@ -163,7 +163,7 @@ const TABLE: OptionTable<OptionValues> = {
     fallback: 'clusterfunk',
     aliases: [{ name: 'initial-cluster-token' }],
   }),
-  nodeId: option((matching(NAME) as z.ZodType<NodeId>).optional(), {
+  nodeId: option((matching(NAME) as Schema<NodeId>).optional(), {
     group: 'Cluster',
     text: 'unique name of this node',
     expected: 'a name of at most 64 letters, digits, "-", "." and "_"',
@@ -474,12 +474,11 @@ export function readOption<Key extends OptionKey>(
   value: unknown,
 ): { readonly value: OptionValues[Key] } | { readonly problem: string } {
   const { schema, meta }: Option<OptionValues[Key]> = TABLE[key];
-  const result = schema.safeParse(value);
-  if (result.success) return { value: result.data };
-  const hint = result.error.issues[0]?.code === 'custom' ? result.error.issues[0].message : '';
+  const result = schema.read(value);
+  if (!(result instanceof Refusal)) return { value: result };
   const given = Array.isArray(value) && value.every((item) => typeof item === 'string') ? value.join(',') : value;
   const text = typeof given === 'string' ? `"${given.replace(UNSEEN, escaped)}"` : JSON.stringify(given);
   const shown = meta.isSecret === true ? 'the given value' : text;
-  const said = hint === '' || hint === 'Invalid input' ? '' : ` (${hint})`;
+  const said = result.hint === '' ? '' : ` (${result.hint})`;
   return { problem: `${shown} is not ${meta.expected}${said}` };
 }

@@ -1,10 +1,10 @@
 /** Schemas for the kinds of option values. Flags, environment, YAML and the library use the same ones. */
 import { type HandlerSpec, parseHandlerSpec } from '../servers/events/handler-spec.ts';
-import * as z from 'zod';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
 import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
+import { Refusal, Schema } from './schema.ts';
 
 /** Default port of gossip. */
 export const GOSSIP_PORT = 7946;
@@ -18,70 +18,63 @@ const HOST_NAME =
   /^(?=.{1,253}$)(?=.*[a-z])(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 const HOST = /^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$|^[0-9A-Fa-f:.]+$/;
 
-/** Rejects a value; `hint` is added to the error message, unless it is empty. */
-function refuse(context: z.RefinementCtx, hint: string): never {
-  context.addIssue({ code: 'custom', message: hint });
-  return z.NEVER;
-}
-
-export function whole(low: number, high: number): z.ZodType<number> {
+export function whole(low: number, high: number): Schema<number> {
   return number(/^\d+$/, low, high, Number.isInteger);
 }
 
-export function decimal(low: number, high: number): z.ZodType<number> {
+export function decimal(low: number, high: number): Schema<number> {
   return number(/^\d+(?:\.\d+)?$/, low, high, Number.isFinite);
 }
 
-/** A single transform, since some hundred of these schemas are built at every start. */
-function number(pattern: RegExp, low: number, high: number, isFit: (value: number) => boolean): z.ZodType<number> {
-  return z.unknown().transform((value, context): number => {
+function number(pattern: RegExp, low: number, high: number, isFit: (value: number) => boolean): Schema<number> {
+  return new Schema<number>((value) => {
     const given = typeof value === 'string' && pattern.test(value) ? Number(value) : value;
-    return typeof given === 'number' && isFit(given) && given >= low && given <= high ? given : refuse(context, '');
+    return typeof given === 'number' && isFit(given) && given >= low && given <= high ? given : new Refusal();
   });
 }
 
-export function matching(pattern: RegExp): z.ZodType<string> {
-  return z.unknown().transform((value, context): string => {
+export function matching(pattern: RegExp): Schema<string> {
+  return new Schema<string>((value) => {
     const text = typeof value === 'number' ? String(value) : value;
-    return typeof text === 'string' && pattern.test(text) ? text : refuse(context, '');
+    return typeof text === 'string' && pattern.test(text) ? text : new Refusal();
   });
 }
 
 /** A path; an empty text is as good as none. */
-export function pathOrNone(): z.ZodType<string | undefined> {
-  return z.unknown().transform((value, context): string | undefined => {
+export function pathOrNone(): Schema<string | undefined> {
+  return new Schema<string | undefined>((value) => {
     if (value === undefined || value === '') return undefined;
-    return typeof value === 'string' && !value.includes('\0') ? value : refuse(context, '');
+    return typeof value === 'string' && !value.includes('\0') ? value : new Refusal();
   });
 }
 
 /** Several, as a list or separated by commas. */
-export function paths(): z.ZodType<readonly string[]> {
-  return z.unknown().transform((value, context): readonly string[] => {
+export function paths(): Schema<readonly string[]> {
+  return new Schema<readonly string[]>((value) => {
     const parts: readonly unknown[] = Array.isArray(value) ? value : [value ?? ''];
-    if (parts.some((part) => typeof part !== 'string')) return refuse(context, '');
+    if (parts.some((part) => typeof part !== 'string')) return new Refusal();
     const all = (parts as readonly string[]).flatMap((part) => part.split(','));
     return all.map((part) => part.trim()).filter((part) => part !== '');
   });
 }
 
 /** A key of 16, 24 or 32 bytes in base64. */
-export function gossipKey(): z.ZodType<Uint8Array> {
-  return z.unknown().transform((value, context): Uint8Array => {
+export function gossipKey(): Schema<Uint8Array> {
+  return new Schema<Uint8Array>((value) => {
     const key = typeof value === 'string' ? decodeBase64(value.trim()) : undefined;
-    if (key === undefined) return refuse(context, 'it is not base64; create a key with "funkctl keygen"');
+    if (key === undefined) return new Refusal('it is not base64; create a key with "funkctl keygen"');
     const problem = keyProblem(key);
-    return problem === undefined ? key : refuse(context, `it has ${key.length} bytes`);
+    return problem === undefined ? key : new Refusal(`it has ${key.length} bytes`);
   });
 }
 
 /** `true` or `false`; also yes/no, on/off and 1/0, which are common in environment variables. */
-export function toggle(): z.ZodType<boolean> {
-  return z.unknown().transform((value, context): boolean => {
+export function toggle(): Schema<boolean> {
+  return new Schema<boolean>((value) => {
     if (typeof value === 'boolean') return value;
     const text = typeof value === 'string' ? value : '';
     if (/^(?:true|yes|on|1)$/i.test(text)) return true;
-    return /^(?:false|no|off|0)$/i.test(text) ? false : refuse(context, '');
+    return /^(?:false|no|off|0)$/i.test(text) ? false : new Refusal();
   });
 }
 
@@ -89,23 +82,23 @@ export function toggle(): z.ZodType<boolean> {
 export function choice<Name extends string>(
   names: readonly Name[],
   aliases: Readonly<Record<string, Name>> = {},
-): z.ZodType<Name> {
-  return z.unknown().transform((value, context): Name => {
+): Schema<Name> {
+  return new Schema<Name>((value) => {
     const text = typeof value === 'string' ? value.toLowerCase() : '';
     const found = names.find((name) => name === text);
     if (found !== undefined) return found;
     const alias = Object.hasOwn(aliases, text) ? aliases[text] : undefined;
-    return alias ?? refuse(context, '');
+    return alias ?? new Refusal();
   });
 }
 
 /** Milliseconds as a number, or a text such as `150ms`, `2s`, `5m`. */
-export function duration(lowMs: number, highMs: number): z.ZodType<number> {
-  return z.unknown().transform((value, context): number => {
+export function duration(lowMs: number, highMs: number): Schema<number> {
+  return new Schema<number>((value) => {
     const ms = typeof value === 'number' ? value : durationMs(plainText(value));
     if (ms !== undefined && ms >= lowMs && ms <= highMs) return ms;
     const isBare = typeof value === 'string' && /^\d+$/.test(value);
-    return refuse(context, isBare ? `add a unit: ${value}ms or ${value}s` : '');
+    return new Refusal(isBare ? `add a unit: ${value}ms or ${value}s` : '');
   });
 }
 
@@ -116,17 +109,17 @@ export function durationMs(text: string): number | undefined {
 }
 
 /** A fraction such as `0.02`, or `2%`. */
-export function ratio(low: number, high: number): z.ZodType<number> {
-  return z.unknown().transform((value, context): number => {
+export function ratio(low: number, high: number): Schema<number> {
+  return new Schema<number>((value) => {
     const match = /^(\d+(?:\.\d+)?)(%?)$/.exec(plainText(value));
     const part = match === null ? Number.NaN : match[2] === '%' ? Number(match[1]) / 100 : Number(match[1]);
     if (part >= low && part <= high) return part;
-    return refuse(context, part >= 1 && part / 100 <= high ? `did you mean ${plainText(value)}%?` : '');
+    return new Refusal(part >= 1 && part / 100 <= high ? `did you mean ${plainText(value)}%?` : '');
   });
 }
 
 /** `host:port`, or `:port` on the interface of the node (`host` is empty then). Port 0: any free one. */
-export function bindEndpoint(): z.ZodType<Endpoint> {
+export function bindEndpoint(): Schema<Endpoint> {
   return endpoint((text) => {
     const onInterface = /^:(\d{1,5})$/.exec(text);
     if (onInterface === null) return parseEndpoint(text);
@@ -136,7 +129,7 @@ export function bindEndpoint(): z.ZodType<Endpoint> {
 }
 
 /** `host:port`, or `host` with the port of the listen address (`port` is 0 then). */
-export function advertisedEndpoint(): z.ZodType<Endpoint> {
+export function advertisedEndpoint(): Schema<Endpoint> {
   return endpoint((text) => parseEndpoint(text, 0));
 }
 
@@ -144,12 +137,12 @@ export function advertisedEndpoint(): z.ZodType<Endpoint> {
  * Also a URL, and a list with one entry, as etcd and Easegress have endpoints. The scheme is passed over: whether there is TLS follows from the
  * cluster.
  */
-function endpoint(parse: (text: string) => Endpoint | undefined): z.ZodType<Endpoint> {
-  return z.unknown().transform((value, context): Endpoint => {
+function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoint> {
+  return new Schema<Endpoint>((value) => {
     const [one, ...others] = (Array.isArray(value) ? value : [value]).flatMap((part: unknown) =>
       typeof part === 'string' ? part.split(',') : [part],
     );
-    if (others.length > 0) return refuse(context, 'a node has one such address');
+    if (others.length > 0) return new Refusal('a node has one such address');
     const given = typeof one === 'object' && one !== null ? (one as Partial<Endpoint>) : undefined;
     const text =
       given === undefined
@@ -157,8 +150,8 @@ function endpoint(parse: (text: string) => Endpoint | undefined): z.ZodType<Endp
         : `${bracketed(plainText(given.host))}:${plainText(given.port)}`;
     const parsed = parse(text);
     if (parsed !== undefined && (parsed.host === '' || HOST.test(parsed.host))) return parsed;
-    if (/^\d{1,5}$/.test(text)) return refuse(context, `to give only a port, write :${text}`);
-    return refuse(context, endpointFault(text) ?? '');
+    if (/^\d{1,5}$/.test(text)) return new Refusal(`to give only a port, write :${text}`);
+    return new Refusal(endpointFault(text) ?? '');
   });
 }
 
@@ -170,23 +163,23 @@ function bracketed(host: string): string {
  * Addresses to join, as a list or separated by commas: `host`, `host:port`, the name of an SRV record, or `http://host:port` of a Raft endpoint, which
  * knows where its node gossips.
  */
-export function joinAddresses(): z.ZodType<readonly string[]> {
-  return z.unknown().transform((value, context): readonly string[] => {
+export function joinAddresses(): Schema<readonly string[]> {
+  return new Schema<readonly string[]>((value) => {
     const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/(?<=^https?:.*)\/$/, ''));
     const bad = addresses.find((address) => !isJoinAddress(address) && !isHttpAddress(address));
-    if (bad !== undefined) return refuse(context, faultOf(bad, addresses));
+    if (bad !== undefined) return new Refusal(faultOf(bad, addresses));
     return [...new Set(addresses)];
   });
 }
 
 /** URLs, as a list or separated by commas: `http://host:port` or `https://host:port`. */
-export function httpAddresses(): z.ZodType<readonly string[]> {
-  return z.unknown().transform((value, context): readonly string[] => {
+export function httpAddresses(): Schema<readonly string[]> {
+  return new Schema<readonly string[]>((value) => {
     const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/\/$/, ''));
     const bad = addresses.find((address) => !isHttpAddress(address));
-    if (bad !== undefined) return refuse(context, faultOf(bad.replace(/^https?:\/\//, ''), addresses));
+    if (bad !== undefined) return new Refusal(faultOf(bad.replace(/^https?:\/\//, ''), addresses));
     return [...new Set(addresses)];
   });
 }
@@ -205,32 +198,36 @@ function isHttpAddress(text: string): boolean {
 }
 
 /** Networks such as `10.0.0.0/8`, as a list or separated by commas. */
-export function networks(): z.ZodType<readonly IpNetwork[]> {
-  return z.unknown().transform((value, context): readonly IpNetwork[] => {
+export function networks(): Schema<readonly IpNetwork[]> {
+  return new Schema<readonly IpNetwork[]>((value) => {
     const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
-    return parts
-      .filter((part) => part !== '')
-      .map((part) => parseNetwork(part) ?? refuse(context, `"${part}" is not a network`));
+    const all: IpNetwork[] = [];
+    for (const part of parts.filter((text) => text !== '')) {
+      const network = parseNetwork(part);
+      if (network === undefined) return new Refusal(`"${part}" is not a network`);
+      all.push(network);
+    }
+    return all;
   });
 }
 
 /** Names of hosts, as a list or separated by commas: in lower case, without a dot at the end. */
-export function hostNames(): z.ZodType<readonly string[]> {
-  return z.unknown().transform((value, context): readonly string[] => {
+export function hostNames(): Schema<readonly string[]> {
+  return new Schema<readonly string[]>((value) => {
     const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
     const names = parts.filter((part) => part !== '').map((part) => part.toLowerCase().replace(/\.$/, ''));
     const bad = names.find((name) => !HOST_NAME.test(name));
-    return bad === undefined ? [...new Set(names)] : refuse(context, names.length === 1 ? '' : `"${bad}" is not`);
+    return bad === undefined ? [...new Set(names)] : new Refusal(names.length === 1 ? '' : `"${bad}" is not`);
   });
 }
 
 /** One script per value, since scripts may contain commas. */
-export function handlerSpecs(): z.ZodType<readonly HandlerSpec[]> {
-  return z.unknown().transform((value, context): readonly HandlerSpec[] => {
+export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
+  return new Schema<readonly HandlerSpec[]>((value) => {
     const specs: HandlerSpec[] = [];
     for (const text of Array.isArray(value) ? value : [value]) {
       const spec = parseHandlerSpec(plainText(text));
-      if (typeof spec === 'string') return refuse(context, spec);
+      if (typeof spec === 'string') return new Refusal(spec);
       specs.push(spec);
     }
     return specs;
@@ -247,18 +244,18 @@ function isJoinAddress(text: string): boolean {
 }
 
 /** `key=value` texts, as a list or separated by commas, an object, or a list of objects. The last value of a key wins. */
-export function tagMap(): z.ZodType<ReadonlyMap<string, string>> {
-  return z.unknown().transform((value, context): ReadonlyMap<string, string> => {
+export function tagMap(): Schema<ReadonlyMap<string, string>> {
+  return new Schema<ReadonlyMap<string, string>>((value) => {
     const pairs = pairsIn(value);
     const bad = pairs.find((pair) => !/^[^=\s]+=/.test(pair));
-    if (bad !== undefined) return refuse(context, `"${bad}" has no key or no "="`);
+    if (bad !== undefined) return new Refusal(`"${bad}" has no key or no "="`);
     return new Map(pairs.map((pair) => [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)]));
   });
 }
 
 /** `name=http://host:port`, in the forms that tags have. */
-export function namedUrls(name: RegExp): z.ZodType<ReadonlyMap<string, string>> {
-  return z.unknown().transform((value, context): ReadonlyMap<string, string> => {
+export function namedUrls(name: RegExp): Schema<ReadonlyMap<string, string>> {
+  return new Schema<ReadonlyMap<string, string>>((value) => {
     const pairs = pairsIn(value).map((pair): [string, string] => {
       const at = pair.indexOf('=');
       return [
@@ -270,9 +267,9 @@ export function namedUrls(name: RegExp): z.ZodType<ReadonlyMap<string, string>> 
       ];
     });
     const bad = pairs.findIndex(([key, url]) => !name.test(key) || !isHttpAddress(url));
-    if (bad !== -1) return refuse(context, `"${pairsIn(value)[bad]}" is not`);
+    if (bad !== -1) return new Refusal(`"${pairsIn(value)[bad]}" is not`);
     const twice = pairs.find(([key], at) => pairs.findIndex(([other]) => other === key) !== at);
-    if (twice !== undefined) return refuse(context, `"${twice[0]}" is there twice`);
+    if (twice !== undefined) return new Refusal(`"${twice[0]}" is there twice`);
     return new Map(pairs);
   });
 }

@@ -1,6 +1,6 @@
 /** What one row of the option table says, and makers for the usual kinds of rows, which write bounds and default only once. */
-import type { z } from 'zod';
 import { duration, toggle, whole } from './option-values.ts';
+import type { Schema } from './schema.ts';
 
 /** Another spelling. Without `gives` it takes the option's own values; with it, it is a switch that stands for one of them. */
 export interface OptionAlias {
@@ -41,7 +41,7 @@ export interface OptionMeta {
 }
 
 export interface Option<Value> {
-  readonly schema: z.ZodType<Value>;
+  readonly schema: Schema<Value>;
   readonly meta: OptionMeta;
 }
 
@@ -51,7 +51,7 @@ export type OptionTable<Values> = { readonly [Key in keyof Values]: Option<Value
 type Range = readonly [low: number, high: number];
 type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases'>;
 
-export function option<Value>(schema: z.ZodType<Value>, meta: OptionMeta): Option<Value> {
+export function option<Value>(schema: Schema<Value>, meta: OptionMeta): Option<Value> {
   return { schema, meta };
 }
 

@@ -115,10 +115,6 @@ function keepPlaces(build, root) {
       contents: `var __filename = packageFile('${place}'), __dirname = packageFile('${dirname(place)}');${text}`,
     };
   });
-  // Messages for errors in fifty languages: half of the package.
-  build.onLoad({ filter: /\/zod\/v4\/locales\/index\.(?:js|cjs)$/ }, () => ({
-    contents: "export { default as en } from './en.js';",
-  }));
 }
 
 /** A program ends in a statement that waits for its main function; a file for `require` may not wait. */
