@@ -4,6 +4,7 @@ import { configWarnings, type NodeConfig } from '../../../src/config/node-config
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
 import { bannerFields, bannerText } from '../banner.ts';
 import { EXIT_BROKEN, EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
+import { growHeapWhenBusy } from '../heap-growth.ts';
 import { noticingSecured, sayHowToJoin } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
 import { Narrator } from '../narrator.ts';
@@ -37,6 +38,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     (code) => process.exit(code),
   );
   crashLoudly(log);
+  growHeapWhenBusy();
   for (const warning of warnings) log.say('warn', 'setting', warning);
   // Nothing else runs in this process, so a thread of its own would only cost memory.
   const logger = noticingSecured(log, (credential) => {
