@@ -2,7 +2,7 @@
 
 const BLOCK_BYTES = 16_384;
 /** Larger pieces have memory of their own. */
-export const POOLED_BYTES_MAX = 4_096;
+const POOLED_BYTES_MAX = 4_096;
 
 /** Nothing is given out twice. A piece keeps its whole block alive, and must not be transferred to another thread. */
 export class BytePool {

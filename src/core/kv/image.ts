@@ -94,7 +94,7 @@ function writeEvents(
   last: Revision,
   budget: Budget,
 ): Revision | undefined {
-  const next = keys.visitEvents(from, budget, ({ revision, kind, kv }) => {
+  const next = keys.visitEvents(from, budget, ({ revision, kind, view: kv }) => {
     if (revision > last) return;
     budget.left -= kv.value.length >> KIBIBYTE_BITS;
     if (kind === 'put') writeKey(out, kv);

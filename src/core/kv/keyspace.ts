@@ -384,6 +384,11 @@ export class StoredEvent {
     return this.#records.read(this.#address);
   }
 
+  /** The same without copying: the bytes are good until the store changes. */
+  get view(): KeyValue {
+    return this.#records.view(this.#address);
+  }
+
   /** What the key held before the revision. Undefined if that is compacted, or if the event made the key, even if the same revision had deleted it. */
   get prev(): KeyValue | undefined {
     const { revision } = this;

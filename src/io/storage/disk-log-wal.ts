@@ -4,7 +4,6 @@
  * and a second sync would wrongly succeed.
  */
 import { assert } from '../../base/assert.ts';
-import type { BytePool } from '../../base/byte-pool.ts';
 import type { ClusterId, LogIndex, Term } from '../../model/ids.ts';
 import { NO_INDEX } from '../../model/ids.ts';
 import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
@@ -46,7 +45,8 @@ export interface EncodedBatch {
   readonly commitHint: LogIndex | undefined;
 }
 
-export function encodePersistBatch(batch: PersistBatch, pool?: BytePool): EncodedBatch {
+/** The payload is written to `memory` if it fits. */
+export function encodePersistBatch(batch: PersistBatch, memory?: Uint8Array): EncodedBatch {
   const records = recordsOf(batch);
   const runs: { first: LogIndex; count: number; term: Term }[] = [];
   for (const { index, term } of batch.entries ?? []) {
@@ -55,7 +55,7 @@ export function encodePersistBatch(batch: PersistBatch, pool?: BytePool): Encode
     else runs.push({ first: index, count: 1, term });
   }
   return {
-    payload: encodeRecords(records, pool),
+    payload: encodeRecords(records, memory),
     recordCount: records.length,
     hardState: batch.hardState,
     truncateFrom: batch.truncateFrom,

@@ -4,7 +4,6 @@ import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { assert, present } from '../../base/assert.ts';
-import { BytePool, POOLED_BYTES_MAX } from '../../base/byte-pool.ts';
 import type { ClusterId } from '../../model/ids.ts';
 import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
@@ -14,12 +13,13 @@ import { StoreBrokenError, StoreClosedError } from './disk-errors.ts';
 import { errorOf } from './disk-log-messages.ts';
 import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { encodePersistBatch } from './disk-log-wal.ts';
-import { LogMailbox, type PackedReply } from './log-mailbox.ts';
+import { LogMailbox, PAYLOAD_BYTES_MAX, type PackedReply } from './log-mailbox.ts';
 import { emptyStorageStats, recordSync } from './storage-stats.ts';
 import type { OwnStorageStats } from './storage-stats.ts';
 
 /** Connection to the worker thread, or in tests to the actor. Requests and replies keep their order. */
 export interface LogLink {
+  /** Bytes that are not in `transfer` are copied before it returns. */
   post(request: LogRequest, transfer: readonly ArrayBuffer[]): void;
   /** Called once, before the first request. */
   onReply(listener: (reply: LogReply) => void): void;
@@ -42,7 +42,8 @@ export class DiskLog implements LogStore {
   readonly #stats: OwnStorageStats = emptyStorageStats();
   /** By request id, oldest first; limited by the number of uncommitted entries in the core. */
   readonly #waiting: InFlightMap<number, Waiting> = new InFlightMap();
-  readonly #pool: BytePool = new BytePool();
+  /** For one batch after the other: V8 counts buffers that are made and dropped towards its next full collection. */
+  readonly #payload: Uint8Array = new Uint8Array(PAYLOAD_BYTES_MAX);
   #clusterId: ClusterId | undefined;
   #nextId = 1;
   #lastBatchSeq = Number.NEGATIVE_INFINITY;
@@ -112,10 +113,10 @@ export class DiskLog implements LogStore {
   persist(batch: PersistBatch): Promise<void> {
     assert(batch.batchSeq > this.#lastBatchSeq, 'batches come in order');
     this.#lastBatchSeq = batch.batchSeq;
-    const encoded = encodePersistBatch(batch, this.#pool);
+    const encoded = encodePersistBatch(batch, this.#payload);
     return this.#ask(
       (id) => ({ kind: 'persist', id, batch: encoded }),
-      encoded.payload.length > POOLED_BYTES_MAX ? [encoded.payload] : [],
+      encoded.payload.buffer === this.#payload.buffer ? [] : [encoded.payload],
     );
   }
 

@@ -8,7 +8,7 @@ import type { LogReply, LogRequest } from './disk-log-messages.ts';
 
 /** More than the batches that Raft has in flight. */
 const SLOTS = 4;
-const PAYLOAD_BYTES_MAX: number = 128 * 1024;
+export const PAYLOAD_BYTES_MAX: number = 128 * 1024;
 /** The numbers of a slot: those of the request, then those of its reply. */
 const FIELD = { id: 0, size: 1, records: 2, first: 3, count: 4, term: 5, commit: 6, bytes: 7, syncMs: 8 } as const;
 const FIELDS = 9;

@@ -5,7 +5,6 @@
  *   record = bodySize u32 | type u8 | flags u8 | reserved u16 | body
  */
 import { assert } from '../../base/assert.ts';
-import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isMemberId } from '../../model/ids.ts';
@@ -65,10 +64,10 @@ export function recordsOf(batch: PersistBatch): LogRecord[] {
   return records;
 }
 
-export function encodeRecords(records: readonly LogRecord[], pool?: BytePool): Uint8Array {
+export function encodeRecords(records: readonly LogRecord[], memory?: Uint8Array): Uint8Array {
   let sizeHint = 0;
   for (const record of records) sizeHint += record.kind === 'entry' ? entrySize(record.entry) + 32 : 192;
-  const writer = new ByteWriter(pool?.take(sizeHint) ?? sizeHint);
+  const writer = new ByteWriter(memory !== undefined && sizeHint <= memory.length ? memory : sizeHint);
   for (const record of records) {
     if (record.kind === 'entry') writeEntryRecord(writer, record.entry);
     else writeRecord(writer, TYPE_NUMBERS[record.kind], encodeBody(record));

@@ -47,7 +47,7 @@ export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Gene
   let blockCount = 0;
   for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
     const block = bytes.subarray(at, at + BLOCK_BYTES);
-    const piece = new ByteWriter(block.length + 8).u32(block.length).u32(crc32c(block)).raw(block).finish();
+    const piece = new ByteWriter(block.length + 8).u32(block.length).u32(crc32c(block)).raw(block).take();
     blockCount += 1;
     hash.update(piece);
     yield piece;
