@@ -1,10 +1,10 @@
 /**
  * What watches are given, as messages for clients of etcd. Watches that need the same are given the same object one after the other: it is encoded for the
- * first of them, and for the others at most the number of the watch is put in front.
+ * first of them, and the number of each watch is sent in front of it.
  */
 import type { Revision } from '../../model/kv.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
-import { encodeEvent, encodeWatchReply } from './codec/watch-replies.ts';
+import { encodeEvent, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
 import type { ServiceContext } from './service.ts';
 
 /** A reply with more ends with the revision that reaches it. */
@@ -15,7 +15,8 @@ const FRAGMENT_BYTES: number = 2 * 1024 * 1024;
 export type WatchedEvents = Extract<WatchOutcome, { kind: 'events' }>;
 
 export interface Addressee {
-  readonly watchId: number;
+  /** Of {@link WatchReplies.idField}. */
+  readonly idField: Uint8Array;
   /** The client puts large replies together itself. */
   readonly takesFragments: boolean;
 }
@@ -26,9 +27,11 @@ interface Part {
   readonly revision: Revision;
   readonly size: number;
   readonly events: readonly Uint8Array[];
-  /** The last reply that was made of it. */
-  reply: { readonly watchId: number; readonly message: Uint8Array } | undefined;
+  /** All of it in one message, once that is wanted. */
+  reply: Uint8Array | undefined;
 }
+
+type Send = (message: Uint8Array, front: Uint8Array) => void;
 
 export class WatchReplies {
   readonly #context: Pick<ServiceContext, 'header' | 'writer'>;
@@ -38,24 +41,27 @@ export class WatchReplies {
     this.#context = context;
   }
 
+  idField(watchId: number): Uint8Array {
+    return encodeWatchId(this.#context.writer, watchId);
+  }
+
   /** Calls `send` with each reply, in order. */
-  forEach(outcome: WatchedEvents, to: Addressee, send: (message: Uint8Array) => void): void {
+  forEach(outcome: WatchedEvents, to: Addressee, send: Send): void {
     if (this.#encoded?.outcome !== outcome) this.#encoded = { outcome, parts: this.#partsOf(outcome) };
     for (const part of this.#encoded.parts) {
       if (to.takesFragments && part.size >= FRAGMENT_BYTES && part.events.length > 1)
         this.#sendFragments(part, to, send);
-      else send(this.#wholeReply(part, to));
+      else send(this.#wholeReply(part), to.idField);
     }
   }
 
-  #wholeReply(part: Part, { watchId }: Addressee): Uint8Array {
-    if (part.reply?.watchId !== watchId)
-      part.reply = { watchId, message: this.#encode(watchId, part.revision, part.events, false) };
-    return part.reply.message;
+  #wholeReply(part: Part): Uint8Array {
+    part.reply ??= this.#encode(part.revision, part.events, false);
+    return part.reply;
   }
 
   /** As etcd: each as full as it may be, and all but the last one marked. */
-  #sendFragments({ events, revision }: Part, { watchId }: Addressee, send: (message: Uint8Array) => void): void {
+  #sendFragments({ events, revision }: Part, { idField }: Addressee, send: Send): void {
     let from = 0;
     while (from < events.length) {
       let size = 0;
@@ -64,14 +70,14 @@ export class WatchReplies {
         size += (events[to] as Uint8Array).length;
         if (to > from && size >= FRAGMENT_BYTES) break;
       }
-      send(this.#encode(watchId, revision, events.slice(from, to), to < events.length));
+      send(this.#encode(revision, events.slice(from, to), to < events.length), idField);
       from = to;
     }
   }
 
-  #encode(watchId: number, revision: Revision, events: readonly Uint8Array[], isFragment: boolean): Uint8Array {
+  #encode(revision: Revision, events: readonly Uint8Array[], isFragment: boolean): Uint8Array {
     const { writer, header } = this.#context;
-    return encodeWatchReply(writer, header, { watchId, isFragment }, revision, events);
+    return encodeWatchReply(writer, header, { isFragment }, revision, events);
   }
 
   #partsOf({ events, revision }: WatchedEvents): Part[] {

@@ -36,6 +36,7 @@ const REASONS = {
 } as const;
 
 interface OpenWatch extends Addressee {
+  readonly watchId: number;
   readonly watch: StoreWatch;
   readonly startRevision: Revision;
   readonly wantsProgress: boolean;
@@ -167,7 +168,8 @@ export class WatchStream {
       this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason }, this.#revision);
       return;
     }
-    const open: OpenWatch = { watchId, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
+    const idField = this.#replies.idField(watchId);
+    const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
     this.#watches.set(watchId, open);
     if (this.#isPaused) watch.pause();
     // As etcd, that of the store, also if the watch begins before it. A watch of what comes next begins behind it, even if this node has not come so far.
@@ -233,8 +235,8 @@ export class WatchStream {
     this.#send(encodeMessage('etcdserverpb.WatchResponse', { header: this.#context.header.at(revision), ...reply }));
   }
 
-  readonly #send = (message: Uint8Array): void => {
-    if (this.#call.send(message) || this.#call.isOver) return;
+  readonly #send = (message: Uint8Array, front?: Uint8Array): void => {
+    if (this.#call.send(message, front) || this.#call.isOver) return;
     this.#unreadBytes += message.length;
     if (this.#isPaused || this.#unreadBytes <= UNREAD_BYTES_MAX) return;
     this.#isPaused = true;

@@ -121,14 +121,14 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (!this.isOver) this.#deliver();
   }
 
-  send(message: Uint8Array): boolean {
+  send(message: Uint8Array, front?: Uint8Array): boolean {
     if (this.isOver) return false;
     const { sender, limits } = this.#host;
     if (sender.unsentBytes > limits.unreadBytes) {
       this.cancel({ code: STATUS.resourceExhausted, message: 'the client does not read its replies' });
       return false;
     }
-    sender.send(this, message);
+    sender.send(this, message, front);
     this.#isFull = this.unsent !== undefined;
     return !this.#isFull;
   }

@@ -30,8 +30,11 @@ export interface GrpcCall {
   pause(): void;
   resume(): void;
 
-  /** False when the client reads more slowly than this: wait for `onWritable`, or the messages pile up here. */
-  send(message: Uint8Array): boolean;
+  /**
+   * False when the client reads more slowly than this: wait for `onWritable`, or the messages pile up here. `front`: the first few bytes of the message,
+   * where the rest is the same for many.
+   */
+  send(message: Uint8Array, front?: Uint8Array): boolean;
   /** Sends the only message and ends the call well. */
   reply(message: Uint8Array): void;
   /** Ends the call after all that was sent; without a status, well. */

@@ -1,4 +1,5 @@
 /** Sends the replies of one connection, as far as the client's windows and its socket have room. */
+import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { ERROR, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Http2Fault } from './http2/protocol.ts';
 import { DEFAULT_WINDOW, WINDOW_MAX, writeFrameHeader } from './http2/protocol.ts';
 import { OutputBuffer } from './http2/output-buffer.ts';
@@ -69,18 +70,19 @@ export class Sender {
     to.onSent();
   }
 
-  send(to: Outgoing, message: Uint8Array): void {
+  /** The message begins with `front`. */
+  send(to: Outgoing, message: Uint8Array, front: Uint8Array = EMPTY_BYTES): void {
     if (!to.hasHead) this.headers.writeHead(to.id);
     to.hasHead = true;
-    const size = PREFIX_BYTES + message.length;
+    const size = PREFIX_BYTES + front.length + message.length;
     if (size <= COPIED_BYTES_MAX && this.#hasRoom(to, size)) {
-      this.#writeData(this.output.reserve(FRAME_HEADER_BYTES + size), to.id, message);
+      this.#writeData(this.output.reserve(FRAME_HEADER_BYTES + size), to.id, message, front);
       this.#window -= size;
       to.sendWindow -= size;
       return;
     }
     to.unsent ??= new Unsent(this.now);
-    to.unsent.push(message);
+    to.unsent.push(message, front);
     this.unsentBytes += size;
     this.#makeReady(to);
   }
@@ -171,12 +173,11 @@ export class Sender {
     else this.end(to, unsent.status);
   }
 
-  #writeData(at: number, id: number, message: Uint8Array): number {
+  #writeData(at: number, id: number, message: Uint8Array, front: Uint8Array = EMPTY_BYTES): number {
     const { bytes } = this.output;
-    const length = PREFIX_BYTES + message.length;
+    const length = PREFIX_BYTES + front.length + message.length;
     writeFrameHeader(bytes, at, { type: FRAME.data, flags: 0, id, length });
-    writePrefix(bytes, at + FRAME_HEADER_BYTES, message.length);
-    bytes.set(message, at + FRAME_HEADER_BYTES + PREFIX_BYTES);
+    bytes.set(message, writePrefix(bytes, at + FRAME_HEADER_BYTES, message.length, front));
     this.hasSent = true;
     return at + FRAME_HEADER_BYTES + length;
   }

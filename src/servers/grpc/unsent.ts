@@ -21,14 +21,14 @@ export class Unsent {
     this.movedAt = now;
   }
 
-  push(message: Uint8Array): void {
+  push(message: Uint8Array, front: Uint8Array): void {
     const isCopied = message.length <= COPIED_BYTES_MAX;
-    const prefixed = Buffer.allocUnsafe(PREFIX_BYTES + (isCopied ? message.length : 0));
-    writePrefix(prefixed, 0, message.length);
-    if (isCopied) prefixed.set(message, PREFIX_BYTES);
+    const prefixed = Buffer.allocUnsafe(PREFIX_BYTES + front.length + (isCopied ? message.length : 0));
+    const at = writePrefix(prefixed, 0, message.length, front);
+    if (isCopied) prefixed.set(message, at);
     this.#pieces.push(prefixed);
     if (!isCopied) this.#pieces.push(message);
-    this.size += PREFIX_BYTES + message.length;
+    this.size += at + message.length;
   }
 
   /** Moves the next `count` bytes to `output`. */
@@ -62,8 +62,10 @@ export class Unsent {
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 
-/** The five bytes in front of a message: no compression, and its length. */
-export function writePrefix(bytes: Buffer, at: number, length: number): void {
+/** The five bytes before a message, no compression and its length, and then its `front`. Returns where the `restBytes` of it go. */
+export function writePrefix(bytes: Buffer, at: number, restBytes: number, front: Uint8Array): number {
   bytes[at] = 0;
-  bytes.writeUInt32BE(length, at + 1);
+  bytes.writeUInt32BE(front.length + restBytes, at + 1);
+  for (let i = 0; i < front.length; i++) bytes[at + PREFIX_BYTES + i] = front[i] as number;
+  return at + PREFIX_BYTES + front.length;
 }

@@ -29,8 +29,8 @@ export class FakeCall implements GrpcCall {
   pause(): void {}
   resume(): void {}
 
-  send(message: Uint8Array): boolean {
-    if (!this.isOver) this.sent.push(message);
+  send(message: Uint8Array, front?: Uint8Array): boolean {
+    if (!this.isOver) this.sent.push(front === undefined ? message : Buffer.concat([front, message]));
     return true;
   }
 

@@ -33,8 +33,8 @@ class Client extends FakeCall {
     method.open(this);
   }
 
-  override send(message: Uint8Array): boolean {
-    super.send(message);
+  override send(message: Uint8Array, front?: Uint8Array): boolean {
+    super.send(message, front);
     return !this.isFull;
   }
 

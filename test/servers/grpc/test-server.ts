@@ -78,9 +78,10 @@ function sum(call: GrpcCall): void {
   call.onEnd = () => call.reply(Buffer.from(String(size)));
 }
 
+/** Gives each message back in two parts, as replies to watches are given. */
 function chat(call: GrpcCall): void {
   call.onMessage = (message) => {
-    if (!call.send(message)) call.pause();
+    if (!call.send(message.subarray(2), message.subarray(0, 2))) call.pause();
   };
   call.onWritable = () => call.resume();
   call.onEnd = () => call.end();

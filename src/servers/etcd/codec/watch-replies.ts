@@ -8,7 +8,6 @@ const EVENTS = 11;
 const DELETE = 1;
 
 export interface WatchReply {
-  readonly watchId: number;
   /** Further events of the same revision follow. */
   readonly isFragment?: boolean;
 }
@@ -23,17 +22,23 @@ export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Ui
   return out.finish();
 }
 
-/** A WatchResponse with events of {@link encodeEvent}. Those without events are written by `encodeMessage`. */
+/** The field of WatchResponse that names the watch. */
+export function encodeWatchId(out: MessageWriter, watchId: number): Uint8Array {
+  if (watchId !== 0) out.number(2, watchId);
+  // A copy: it lasts as long as the watch, and would keep the memory that it shares with other messages.
+  return new Uint8Array(out.finish());
+}
+
+/** A WatchResponse with events of {@link encodeEvent}, but for {@link encodeWatchId}. Those without events are written by `encodeMessage`. */
 export function encodeWatchReply(
   out: MessageWriter,
   header: ReplyHeader,
-  { watchId, isFragment = false }: WatchReply,
+  { isFragment = false }: WatchReply,
   revision: Revision,
   events: readonly Uint8Array[],
 ): Uint8Array {
   for (let i = events.length - 1; i >= 0; i--) out.raw(events[i] as Uint8Array);
   if (isFragment) out.number(7, 1);
-  if (watchId !== 0) out.number(2, watchId);
   header.write(out, revision);
   return out.finish();
 }

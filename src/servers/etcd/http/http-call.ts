@@ -68,10 +68,13 @@ export class HttpCall implements GrpcCall {
     this.#pass();
   }
 
-  send(message: Uint8Array): boolean {
+  send(message: Uint8Array, front?: Uint8Array): boolean {
     if (this.isOver) return false;
     const { response: name } = METHODS[this.path];
-    const json = jsonOfMessage(name, decodeMessage(name, message));
+    const json = jsonOfMessage(
+      name,
+      decodeMessage(name, front === undefined ? message : Buffer.concat([front, message])),
+    );
     if (!this.#response.headersSent) this.#response.writeHead(200, { 'Content-Type': 'application/json' });
     return this.#response.write(this.#isStream ? `${jsonText({ result: json })}\n` : jsonText(json));
   }

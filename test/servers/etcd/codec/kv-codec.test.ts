@@ -9,7 +9,7 @@ import { writeKvReply } from '../../../../src/servers/etcd/codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from '../../../../src/servers/etcd/codec/kv-requests.ts';
 import { decodeMessage, encodeMessage, type Given } from '../../../../src/servers/etcd/codec/message-codec.ts';
 import { MessageWriter } from '../../../../src/servers/etcd/codec/message-writer.ts';
-import { encodeEvent, encodeWatchReply } from '../../../../src/servers/etcd/codec/watch-replies.ts';
+import { encodeEvent, encodeWatchId, encodeWatchReply } from '../../../../src/servers/etcd/codec/watch-replies.ts';
 import { EtcdError } from '../../../../src/servers/etcd/etcd-error.ts';
 import { ReplyHeader } from '../../../../src/servers/etcd/reply-header.ts';
 
@@ -134,7 +134,8 @@ test('events', () => {
     { kind: 'delete', kv: deleted, prev: kv('a', 6) },
   ] as const;
   const encoded = events.map((event) => encodeEvent(out, event));
-  const reply = decodeMessage('etcdserverpb.WatchResponse', encodeWatchReply(out, header, { watchId: 3 }, 7, encoded));
+  const message = Buffer.concat([encodeWatchId(out, 3), encodeWatchReply(out, header, {}, 7, encoded)]);
+  const reply = decodeMessage('etcdserverpb.WatchResponse', message);
   assert.deepEqual([reply.header, reply.watchId, reply.fragment], [header.at(7), 3, false]);
   assert.deepEqual(reply.events, [
     { type: 'PUT', kv: told(kv('a', 6)), prevKv: undefined },
