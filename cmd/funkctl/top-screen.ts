@@ -1,4 +1,5 @@
 /** What `funkctl top` shows: the verdict on the cluster, its nodes with their shards, and what happened last. */
+import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
@@ -137,15 +138,17 @@ export class TopState {
       '',
       ...findingLines(facts, columns),
       '',
-      factsLine(facts, status),
+      ...joined(factTexts(facts, status), columns),
       '',
     ];
     const happenings = this.#happenings.slice(-HAPPENINGS_ROWS).map((line) => line.slice(0, columns));
-    const room = Math.max(1, rows - head.length - happenings.length - 4);
-    return [...head, ...this.#memberLines(room), ...(happenings.length === 0 ? [] : ['', ...happenings])];
+    // The terminal breaks what is too long for it; with more rows than it has, the verdict would be pushed out.
+    const headRows = head.reduce((sum, line) => sum + rowsOf(line, columns), 0);
+    const room = Math.max(1, rows - headRows - happenings.length - 4);
+    return [...head, ...this.#memberLines(room, columns), ...(happenings.length === 0 ? [] : ['', ...happenings])];
   }
 
-  #memberLines(room: number): readonly string[] {
+  #memberLines(room: number, columns: number): readonly string[] {
     const most = Math.max(1, ...this.#shards.values());
     // Who does not answer comes first: with thousands of nodes there is no room for all.
     const members = [...this.#members.values()].sort(
@@ -154,15 +157,17 @@ export class TopState {
     const cells = members.slice(0, room).map(({ name, role, serfState, tags }) => {
       const shards = this.#shards.get(name) ?? 0;
       const state = serfState === '' ? 'unknown' : serfState;
-      const bar = '█'.repeat(Math.round((BAR_MAX * shards) / most));
-      return [printable(name), role, state, printable(tags[TAG_ZONE] ?? '-'), String(shards), bar];
+      return [printable(name), role, state, printable(tags[TAG_ZONE] ?? '-'), String(shards)];
     });
-    const rows = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS', ''], ...cells];
+    const rows = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS'], ...cells];
     const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
-    const lines = rows.map((row) => {
-      const line = row
+    const barMax = Math.max(0, Math.min(BAR_MAX, columns - widths.reduce((sum, width) => sum + width + 2, 1)));
+    const lines = rows.map((row, at) => {
+      const bar = at === 0 ? '' : '█'.repeat(Math.round((barMax * Number(row[4])) / most));
+      const line = [...row, bar]
         .map((cell, column) => (column === 4 ? cell.padStart(widths[column] ?? 0) : cell.padEnd(widths[column] ?? 0)))
         .join('  ')
+        .slice(0, columns - 1)
         .trimEnd();
       return row[2] === 'alive' || row[2] === 'STATE' ? line : colors.red(line);
     });
@@ -178,7 +183,7 @@ function findingLines(facts: ClusterFacts, columns: number): readonly string[] {
   });
 }
 
-function factsLine(facts: ClusterFacts, { term, restartPermit }: NodeStatus): string {
+function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): readonly string[] {
   const { members, leader, shardCount, isMoving } = facts;
   const voters = members.filter(({ isVoter }) => isVoter).length;
   const alive = members.filter(({ status }) => status === 'alive').length;
@@ -189,7 +194,22 @@ function factsLine(facts: ClusterFacts, { term, restartPermit }: NodeStatus): st
     `${alive} of ${members.length} members alive`,
     `${shardCount} shards${isMoving ? ', some move' : ''}`,
     ...(restartPermit === null ? [] : [`${printable(restartPermit.nodeId)} restarts`]),
-  ].join(' | ');
+  ];
+}
+
+/** As many in a line as fit. */
+function joined(texts: readonly string[], columns: number): readonly string[] {
+  const lines: string[] = [];
+  for (const text of texts) {
+    const longer = `${lines.at(-1)} | ${text}`;
+    if (lines.length > 0 && longer.length < columns) lines[lines.length - 1] = longer;
+    else lines.push(text);
+  }
+  return lines;
+}
+
+function rowsOf(line: string, columns: number): number {
+  return Math.max(1, Math.ceil(stripVTControlCharacters(line).length / columns));
 }
 
 /** The first line has a word in front of it. */

@@ -72,6 +72,18 @@ describe('funkctl top', () => {
     assert.match(shown(stateAfter(change as unknown as WatchChange)), /Note: n3 has lost all shards/);
   });
 
+  it('keeps the verdict in sight in a terminal of 80 by 24, with many nodes and long names', () => {
+    const names = Array.from({ length: 30 }, (_, at) => `checkout-service-7d9f8b6c5d-${at}`);
+    const state = stateAfter(
+      { kind: 'status', status: { ...status, leaderId: names[0] } } as WatchChange,
+      ...names.map((name) => ({ kind: 'member', member: { ...member(name), name: `z-${name}` } }) as const),
+    );
+    const lines = state.lines(AT, { rows: 24, columns: 80 }, 'nobody answers '.repeat(8)).map(stripVTControlCharacters);
+    assert.ok(lines.reduce((rows, { length }) => rows + Math.max(1, Math.ceil(length / 80)), 0) < 24, lines.join('\n'));
+    assert.deepEqual(lines.filter(({ length }) => length > 80).length, 1, 'the problem alone is broken');
+    assert.match(lines.join('\n'), /\nn1 +Follower +alive +a +100 +█+\n/);
+  });
+
   it('says how old the picture is once there is no news', () => {
     assert.match(shown(stateAfter(), 24, 'nobody answers'), /This picture is 2\.0s old: nobody answers/);
     assert.equal(shown(new TopState()), 'Asking the cluster …');
