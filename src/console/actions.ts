@@ -50,10 +50,11 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
           {
             name: 'Undrain',
             right: 'operate' as const,
-            text: `${name} may own shards again, and gets its share.`,
+            text: `${name} may own shards again, and gets its share, unless it was started with --no-shards.`,
             command: `funkctl undrain ${word}`,
             method: 'funk.v1.Node/Undrain',
             request: node,
+            plan: { joined: [name] },
           },
         ]
       : []),

@@ -95,6 +95,12 @@ describe('the actions of the page', () => {
     assert.deepEqual([await succeeded(late), await succeeded(now), await succeeded(now)], [false, true, false]);
   });
 
+  it('show where shards would go when a node is undrained', () => {
+    assert.ok(row !== undefined);
+    const undrain = actionsFor({ ...row, shards: 0 }, undefined).find(({ name }) => name === 'Undrain');
+    assert.deepEqual(undrain?.plan, { joined: ['n1'] });
+  });
+
   it('take shards as people write them, and names as a shell needs them', () => {
     assert.deepEqual(spanIn(' 0 - 99', 100), { from: 0, to: 99 });
     assert.deepEqual(spanIn('7', 100), { from: 7, to: 7 });

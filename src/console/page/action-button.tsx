@@ -138,9 +138,13 @@ function Plan({ question }: { readonly question: object }): JSX.Element {
       {picture !== undefined && picture.node.pauses.length > 0 && (
         <p>Moves are paused: what need not move does so when the pause ends.</p>
       )}
-      <p>
-        <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard moves' : 'shards move'}:
-      </p>
+      {answer.moved === 0 ? (
+        <p>No shard moves, and the nodes have:</p>
+      ) : (
+        <p>
+          <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard moves' : 'shards move'}:
+        </p>
+      )}
       <table>
         <thead>
           <tr>
