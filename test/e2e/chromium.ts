@@ -66,6 +66,15 @@ export async function startChromium(): Promise<Browser> {
   return await chromium.launch({ executablePath: programPath('chromium') ?? 'chromium', args: QUIET });
 }
 
+/** Presses Tab until the element has the focus. */
+export async function tabTo(page: Page, selector: string): Promise<void> {
+  for (let presses = 0; presses < 100; presses++) {
+    if ((await page.locator(`${selector}:focus`).count()) > 0) return;
+    await page.keyboard.press('Tab');
+  }
+  throw new Error(`Tab does not lead to ${selector}`);
+}
+
 /** What an accessibility checker finds on the page: `rule: element`. The policy of the page forbids scripts from elsewhere, but not those of a debugger. */
 export async function accessibilityFaults(page: Page): Promise<readonly string[]> {
   const debug = await page.context().newCDPSession(page);

@@ -1,10 +1,11 @@
 /** The console in a real browser: a cluster lives, nodes are killed, and the page says so and goes on. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { OPEN_ACCESS } from '../../src/handle/access-control.ts';
 import { shardOfString } from '../../src/model/shard-functions.ts';
 import { PageFiles } from '../../src/servers/console/page-files.ts';
 import { skipWithout } from '../peers/peer.ts';
-import { accessibilityFaults, type Browser, type Page, startChromium } from './chromium.ts';
+import { accessibilityFaults, type Browser, type Page, startChromium, tabTo } from './chromium.ts';
 import { largeConsole } from './large-console.ts';
 import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 
@@ -94,6 +95,54 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.equal(outcome, 'Done.');
     const { settings } = await (await (nodes.get('n1') as NodeProcess).client()).configureShards({});
     assert.deepEqual(settings.nodeWeights, [{ nodeId: 'n2', weight: 2 }]);
+  });
+
+  it('keeps the focus when a link or a button goes away, and lets the keyboard scroll a long value', async () => {
+    const body = JSON.stringify({ key: btoa('config/long'), value: btoa('line\n'.repeat(50)) });
+    const put = `http://${await (nodes.get('n1') as NodeProcess).endpoint('ep.client')}/v3/kv/put`;
+    // On a busy machine the leader may just have changed.
+    for (let tries = 0; tries < 5; tries++) if ((await fetch(put, { method: 'POST', body })).ok) break;
+    const steps = [
+      ['nav a:text-is("Keys")', 'a:text-is("config/")'],
+      ['a:text-is("config/")', 'tbody:focus-visible button'],
+      ['button:text-is("Show")', 'td:focus-visible pre:has-text("line")'],
+    ] as const;
+    for (const [pressed, shown] of steps) {
+      await tabTo(page, pressed);
+      await page.keyboard.press('Enter');
+      await page.locator(shown).waitFor();
+    }
+    assert.deepEqual(await accessibilityFaults(page), []);
+  });
+
+  it('revokes a token by the keyboard, lists it no more, and keeps the focus', async () => {
+    let tokens = ['one', 'two'].map((id) => ({ id, nodeRole: 'voter', user: '', endsInMs: 60_000 }));
+    await using secured = await largeConsole(
+      { members: 3, shards: 10 },
+      {
+        access: {
+          ...OPEN_ACCESS,
+          isEnforced: true,
+          standingOf: (caller) => ({ ...OPEN_ACCESS.standingOf(caller), rights: ['read', 'operate', 'admin'] }),
+        },
+        ask: ({ method }) => {
+          if (method.endsWith('/RevokeTokens')) tokens = tokens.slice(1);
+          return Promise.resolve({ kind: 'done', response: { tokens, users: [], roles: [], entries: [] } });
+        },
+      },
+    );
+    const opened = await (await browser.newContext({ viewport: { width: 1000, height: 700 } })).newPage();
+    await opened.goto(`${secured.url}#/security`);
+    await opened.locator('th:text-is("one")').waitFor();
+    await tabTo(opened, '.acts button');
+    await opened.keyboard.press('Enter');
+    await opened.locator('dialog[open]').waitFor();
+    await tabTo(opened, 'dialog .main');
+    await opened.keyboard.press('Enter');
+    await opened.locator('dialog:has(.done) button:focus-visible').waitFor();
+    await opened.keyboard.press('Escape');
+    await opened.locator('tbody:focus-visible tr:only-child th:text-is("two")').waitFor();
+    await opened.close();
   });
 
   it('draws of thousands of members only those in sight, and is small', async () => {

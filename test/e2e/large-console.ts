@@ -1,6 +1,6 @@
 /** The console before a cluster that does not exist: thousands of members and shards, which change as often as the page is told. */
 import { PageFiles } from '../../src/servers/console/page-files.ts';
-import { Console } from '../../src/servers/console/console.ts';
+import { Console, type ConsoleOptions } from '../../src/servers/console/console.ts';
 import { createHttpServer } from '../../src/servers/metrics/http-server.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
@@ -15,7 +15,10 @@ export interface LargeConsole extends AsyncDisposable {
   change(): void;
 }
 
-export async function largeConsole(size: { readonly members: number; readonly shards: number }): Promise<LargeConsole> {
+export async function largeConsole(
+  size: { readonly members: number; readonly shards: number },
+  options: Partial<ConsoleOptions> = {},
+): Promise<LargeConsole> {
   const members = Array.from({ length: size.members }, (_, at) => ({
     name: `node-${String(at).padStart(4, '0')}`,
     raft: at < 5 ? ('Voter' as const) : ('Nonvoter' as const),
@@ -34,6 +37,7 @@ export async function largeConsole(size: { readonly members: number; readonly sh
     reach: () => Promise.resolve(true),
     ask: () => Promise.resolve({ kind: 'done', response: { status: STATUS } }),
     storeFor: () => new FakeAuthStore(),
+    ...options,
   });
   const endpoint = { host: '127.0.0.1', port: 0 };
   const server = await createHttpServer({ handle, endpoint, metrics: undefined, logger: new LineLogger(), console });

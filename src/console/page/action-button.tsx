@@ -52,21 +52,28 @@ export function ProposedAction(): JSX.Element | null {
 }
 
 function ActionDialog({ action, onClose }: { readonly action: Action; readonly onClose: () => void }): JSX.Element {
+  const { store } = useParts();
   const dialog = useRef<HTMLDialogElement>(null);
+  const closer = useRef<HTMLButtonElement>(null);
   const [typed, setTyped] = useState('');
   const [progress, setProgress] = useState<Progress>({ kind: 'asked' });
   useEffect(() => dialog.current?.showModal(), []);
   const perform = (): void => {
+    // The button that was pressed goes away.
+    closer.current?.focus();
     setProgress({ kind: 'working' });
-    ask<{ readonly succeeded?: boolean }>(action.method, action.request).then(
-      ({ succeeded }) =>
-        setProgress(
-          succeeded === false && action.unlessSucceeded !== undefined
-            ? { kind: 'failed', problem: action.unlessSucceeded }
-            : { kind: 'done' },
-        ),
-      (error: Error) => setProgress({ kind: 'failed', problem: error.message }),
-    );
+    const asked = ask<{ readonly succeeded?: boolean }>(action.method, action.request);
+    asked
+      .finally(() => store.notePerformed())
+      .then(
+        ({ succeeded }) =>
+          setProgress(
+            succeeded === false && action.unlessSucceeded !== undefined
+              ? { kind: 'failed', problem: action.unlessSucceeded }
+              : { kind: 'done' },
+          ),
+        (error: Error) => setProgress({ kind: 'failed', problem: error.message }),
+      );
   };
   const isReady = action.typed === undefined || typed === action.typed;
   return (
@@ -94,7 +101,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
         {progress.kind === 'failed' && `Not done: ${progress.problem}`}
       </p>
       <div class="buttons">
-        <button type="button" class="action" onClick={() => dialog.current?.close()}>
+        <button ref={closer} type="button" class="action" onClick={() => dialog.current?.close()}>
           {progress.kind === 'asked' ? 'Cancel' : 'Close'}
         </button>
         {progress.kind === 'asked' && (

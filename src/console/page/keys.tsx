@@ -128,5 +128,6 @@ function Value({ name, revision }: { readonly name: string; readonly revision: K
     inputs: [revision],
     everyMs: 0,
   });
-  return <pre>{problem ?? answer ?? '…'}</pre>;
+  // A long one is scrolled, also by the keyboard.
+  return <pre tabIndex={0}>{problem ?? answer ?? '…'}</pre>;
 }

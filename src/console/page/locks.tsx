@@ -6,7 +6,7 @@ import { clockText, countText } from '../times.ts';
 import { ActionCell, useMay } from './action-button.tsx';
 import { useAsked } from './asked.ts';
 import { readTold } from './calls.ts';
-import { useSinceHeard } from './hooks.ts';
+import { useKnown, useSinceHeard } from './hooks.ts';
 import { GroupedTable } from './plain-table.tsx';
 import { PresentAlone } from './present-alone.tsx';
 
@@ -32,7 +32,8 @@ async function askRooms(): Promise<Told> {
 }
 
 export function LocksView(): JSX.Element {
-  const { answer, problem } = useAsked(askRooms, { inputs: [], everyMs: ASK_MS });
+  const { performed } = useKnown();
+  const { answer, problem } = useAsked(askRooms, { inputs: [performed], everyMs: ASK_MS });
   const age = useSinceHeard(answer?.at ?? 0);
   const mayRelease = useMay('operate');
   return (

@@ -4,6 +4,7 @@ import { Colours } from '../colours.ts';
 import { ageText, clockText } from '../times.ts';
 import { ProposedAction } from './action-button.tsx';
 import { Parts, useKnown, useParts, usePlace, useSinceHeard } from './hooks.ts';
+import { keepFocus } from './keep-focus.ts';
 import { KeysView } from './keys.tsx';
 import { LocksView } from './locks.tsx';
 import { MemberView } from './member.tsx';
@@ -137,6 +138,7 @@ store.run();
 const place: HTMLElement | null = document.getElementById('page');
 if (place !== null) {
   place.replaceChildren();
+  keepFocus(place);
   render(
     <Parts.Provider value={{ store, colours: new Colours() }}>
       <Page />

@@ -79,9 +79,10 @@ function revokeAction({ id }: Token): Action {
 }
 
 function Tokens(): JSX.Element {
+  const { performed } = useKnown();
   const asked = useAsked(
     () => ask<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
-    ONCE,
+    { ...ONCE, inputs: [performed] },
   );
   const heads = ['ID', 'For', 'Ends in', ...(useMay('admin') ? ['Action'] : [])];
   return (

@@ -31,6 +31,8 @@ export interface Known {
   readonly caller: PageCaller | undefined;
   /** Waits for the reader to confirm it. */
   readonly action: Action | undefined;
+  /** Counts the actions that were sent: what a view has asked for may be otherwise after each. */
+  readonly performed: number;
 }
 
 const NOTHING: Known = {
@@ -41,6 +43,7 @@ const NOTHING: Known = {
   lookingAt: undefined,
   caller: undefined,
   action: undefined,
+  performed: 0,
 };
 
 export class Store {
@@ -102,6 +105,10 @@ export class Store {
 
   propose(action: Action | undefined): void {
     this.#change({ action });
+  }
+
+  notePerformed(): void {
+    this.#change({ performed: this.#known.performed + 1 });
   }
 
   #withPast(next: Past): readonly Past[] {
