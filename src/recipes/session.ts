@@ -11,6 +11,8 @@ import { created, deleting, putting, reading, type Store, type TxnAnswer, unchan
 const RENEW_AFTER = 1 / 3;
 /** Time between two tries to reach the store, for what must be tried until the lease is over. */
 const AGAIN_MS = 250;
+/** Each may take what is left of the lease. */
+const WRITE_TRIES = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionParts {
@@ -101,7 +103,7 @@ export class Session {
 
   /**
    * Writes once, however often the request must be repeated. Rejects with a {@link LostError} when the lease was over before: then
-   * nothing has changed; with an OutcomeUnknownError when it ended while there was no answer.
+   * nothing has changed; with an OutcomeUnknownError when there was no answer: then no key of it stays on the lease.
    */
   async commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
     if (!this.held()) throw this.#reason;
@@ -113,7 +115,8 @@ export class Session {
       failure: [{ kind: 'range', ...reading(lane.key) }],
     };
     // After an error the lane is not used again, since a late copy of the write may still arrive.
-    const answer = await this.#untilAnswered(transaction);
+    const makesKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
+    const answer = await this.#untilAnswered(transaction, makesKey);
     const { succeeded, results, isRepeated } = answer;
     const revision = succeeded ? answer.revision : revisionIn(results);
     // The compares failed because an earlier copy of this write had succeeded, or because the lane is gone with the lease.
@@ -169,16 +172,27 @@ export class Session {
     return this.signal.reason as LostError;
   }
 
-  /** What hangs on the lease is gone with it, so there is no need to give up before. */
-  async #untilAnswered(transaction: StoreTransaction): Promise<TxnAnswer> {
-    try {
-      return await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
-    } catch (error) {
-      if (error instanceof StoreRefusedError && NO_LEASE_TEXT.test(error.message)) {
-        this.#lose(GONE);
-        throw this.#reason;
+  /**
+   * A key that a write may have made would stand in the way of others for as long as the lease is renewed. So a write without an answer is repeated, and
+   * when that does not clear it up, the lease is given up.
+   */
+  async #untilAnswered(transaction: StoreTransaction, makesKey: boolean): Promise<TxnAnswer> {
+    let doubt: OutcomeUnknownError | undefined;
+    for (let tries = 1; ; tries++) {
+      try {
+        const answer = await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        return doubt === undefined ? answer : { ...answer, isRepeated: true };
+      } catch (error) {
+        if (error instanceof OutcomeUnknownError) doubt = error;
+        const isRefused = error instanceof StoreRefusedError;
+        const isGone = isRefused && NO_LEASE_TEXT.test(error.message);
+        if (isGone) this.#lose(GONE);
+        if (doubt === undefined) throw isGone ? this.#reason : error;
+        if (this.held() && !isRefused && tries < WRITE_TRIES) continue;
+        if (makesKey)
+          this.#lose(`the lease was given up, since a write under it has no known outcome: ${doubt.message}`);
+        throw doubt;
       }
-      throw error;
     }
   }
 

@@ -1,6 +1,7 @@
 /** Programs that want the same lock, each over a line of its own. The one that has it is cut off for longer than its lease, and another takes over. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { FunkError } from '../../src/base/errors.ts';
 import { type Coordination, coordination, type Hold } from '../../src/recipes.ts';
 import { until } from '../peers/peer.ts';
 import { PATIENCE_MS } from './node-process.ts';
@@ -62,7 +63,10 @@ export class LockRivals implements AsyncDisposable {
 
   async #compete(rival: Rival): Promise<void> {
     while (!this.#isOver) {
-      const lock = await rival.shared.lock('one', { timeoutMs: PATIENCE_MS }).catch(() => undefined);
+      const lock = await rival.shared.lock('one', { timeoutMs: PATIENCE_MS }).catch((error: FunkError) => {
+        // Others mean that the store was away.
+        if (error.code === 'FUNK_TIMED_OUT') this.#problems.push(error.message);
+      });
       if (lock === undefined) continue;
       this.figures.locks += 1;
       if (this.figures.locks % CUT_EVERY === 1) await this.#cutOff(rival, lock);

@@ -1,6 +1,7 @@
 /** A store with etcd's rules in memory, for several processes whose connections can be cut. Its time is that of `Date`. */
 import { binaryText, compareBytes } from '../../src/base/bytes.ts';
 import { UnreachableError } from '../../src/client/client-errors.ts';
+import { OutcomeUnknownError } from '../../src/handle/handle-errors.ts';
 import type {
   KeyRange,
   KeyValue,
@@ -17,6 +18,7 @@ import { StoreRefusedError } from '../../src/recipes/errors.ts';
 import type { ReadAnswer, Store, TxnAnswer } from '../../src/recipes/store.ts';
 
 const AGAIN_MS = 100;
+const LIMIT_MS = 10_000;
 
 interface Watch {
   readonly request: WatchRequest;
@@ -146,6 +148,10 @@ export class FakeClient implements Store {
   isCut = false;
   /** The next writes take effect, but their answers are lost: they are repeated. */
   answersLost = 0;
+  /** The next writes take effect, and nothing answers them for as long as they may take, while other requests are answered. */
+  writesUnanswered = 0;
+  /** Why writes are refused, if they are. */
+  refusal: string | undefined;
   /** Before a granted lease is answered. */
   grantTakesMs = 0;
   #isClosed = false;
@@ -167,6 +173,7 @@ export class FakeClient implements Store {
 
   async txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {
     await this.#arrive(limitMs);
+    if (this.refusal !== undefined) throw new StoreRefusedError(this.refusal);
     const { compares, success, failure } = transaction;
     const unknown = success.some(
       (one) => one.kind === 'put' && one.lease !== undefined && !this.#store.leases.has(one.lease),
@@ -174,6 +181,11 @@ export class FakeClient implements Store {
     const succeeded = compares.every((compare) => this.#store.holds(compare));
     if (succeeded && unknown) throw new StoreRefusedError('etcdserver: requested lease not found');
     const results = this.#store.apply(succeeded ? success : failure);
+    if (this.writesUnanswered > 0) {
+      this.writesUnanswered -= 1;
+      await sleep(limitMs ?? LIMIT_MS);
+      throw new OutcomeUnknownError('no answer: held back by the test');
+    }
     if (this.answersLost > 0) {
       this.answersLost -= 1;
       return { ...(await this.txn(transaction)), isRepeated: true };
@@ -219,7 +231,7 @@ export class FakeClient implements Store {
   }
 
   /** Tries for some time, as the real one does. */
-  async #arrive(limitMs = 10_000): Promise<void> {
+  async #arrive(limitMs = LIMIT_MS): Promise<void> {
     const until = Date.now() + limitMs;
     do {
       await Promise.resolve();
