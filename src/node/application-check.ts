@@ -37,8 +37,13 @@ export class ApplicationCheck implements Disposable {
   start(): void {
     const { config, probe } = this.#options;
     const next = async (): Promise<void> => {
+      // The interval runs beside the probe: that of an application that hangs takes all of it.
+      const due = new Promise((resolve) => {
+        this.#timer = setTimeout(resolve, config.appCheckInterval).unref();
+      });
       await this.take(await probe());
-      if (!this.#isOver) this.#timer = setTimeout(() => void next(), config.appCheckInterval).unref();
+      await due;
+      if (!this.#isOver) void next();
     };
     void next();
   }

@@ -30,6 +30,25 @@ describe('the check of an application', () => {
     assert.equal(await take('+'), 'well');
   });
 
+  it('begins a check in every interval, also when each takes all of it', async (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    const told: (string | undefined)[] = [];
+    const handle = {
+      setTags: async (tags: ReadonlyMap<string, string | undefined>) => void told.push(tags.get('fn.app')),
+    };
+    const config = resolveNodeConfig({ interface: '127.0.0.1' });
+    const probe = (): Promise<string> =>
+      new Promise((resolve) => setTimeout(() => resolve('it hangs'), config.appCheckInterval));
+    using check = new ApplicationCheck({ handle, config, probe, logger: new LineLogger() });
+    check.start();
+    for (let turn = 0; turn < config.appCheckPatience; turn++) {
+      assert.deepEqual(told, []);
+      t.mock.timers.tick(config.appCheckInterval);
+      await new Promise(setImmediate);
+    }
+    assert.deepEqual(told, ['down']);
+  });
+
   it('finds out whether a page, a command and a heartbeat are well', async () => {
     const server = createServer((request, response) => {
       if (request.url === '/hangs') return;
