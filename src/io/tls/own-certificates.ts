@@ -11,6 +11,8 @@ import type { TlsMaterial } from './tls-identity.ts';
 const LOOK_EVERY_MS = 5_000;
 /** Certificate and key are written one after the other. */
 const CALM_MS = 300;
+/** serverAuth and clientAuth: a node shows its certificate on both sides of a connection. */
+const USES_OF_NODE: readonly string[] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
 
 export interface OwnCertificateFiles {
@@ -70,6 +72,10 @@ export class OwnCertificates implements Disposable {
       const { certificate, key, authorities } = this.identity.material;
       const isSame = material.certificate === certificate && material.key === key;
       if (isSame && material.authorities.join() === authorities.join()) return undefined;
+      // Where others would refuse the present one, too, this node does not know what they believe.
+      const problem = whyRefused(material, this.#files);
+      if (problem !== undefined && whyRefused(this.identity.material, this.#files) === undefined)
+        throw new OwnCertificateError(problem);
       this.identity.replace(material);
       const { validTo } = new X509Certificate(material.certificate);
       logger.log('info', 'security', { text: `the changed certificate is used for new connections, until ${validTo}` });
@@ -94,6 +100,27 @@ async function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: num
   if (now > Date.parse(own.validTo))
     throw new OwnCertificateError(`the certificate in ${certFile} has ended on ${own.validTo}: renew it`);
   return { certificate, key, authorities, domain: undefined };
+}
+
+/** Why nodes with the same authorities would refuse this certificate, which cuts its node off; undefined if they would not. */
+function whyRefused(material: TlsMaterial, { caFile, certFile }: OwnCertificateFiles): string | undefined {
+  // `--tls`: only management shows it, and no authority is named.
+  if (caFile === certFile) return undefined;
+  const own = certificateIn(material.certificate, certFile);
+  const authorities = material.authorities.map((text) => certificateIn(text, caFile));
+  const shown = (material.certificate.match(CERTIFICATE) ?? []).map((text) => certificateIn(text, certFile));
+  // The loop also visits what it adds.
+  const chain = new Set([own]);
+  for (const link of chain)
+    for (const issuer of [...shown, ...authorities])
+      if (link.fingerprint256 === issuer.fingerprint256 || (link.checkIssued(issuer) && link.verify(issuer.publicKey)))
+        chain.add(issuer);
+  if (!authorities.some((authority) => chain.has(authority)))
+    return `the certificate in ${certFile} is not by an authority in ${caFile}, or one between them is missing`;
+  // Without the extension it may be used for everything.
+  const uses: readonly string[] = own.keyUsage ?? USES_OF_NODE;
+  if (USES_OF_NODE.every((use) => uses.includes(use))) return undefined;
+  return `the certificate in ${certFile} is not for servers and clients: a node needs serverAuth and clientAuth`;
 }
 
 function certificateIn(text: string, path: string): X509Certificate {

@@ -48,6 +48,24 @@ describe('certificates of an own authority', () => {
     assert.equal(identity.material.certificate, second.certificate);
   });
 
+  it('stay when the other nodes would refuse the new one', async () => {
+    const first = ours.node('n1').material;
+    write(first);
+    using certificates = await OwnCertificates.open(files, options);
+    const theirs = new TestAuthority();
+    const foreign = theirs.node('n1').material;
+    write(foreign);
+    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not by an authority in .*ca\.crt/);
+    write(ours.user('ann').material);
+    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not for servers and clients/);
+    assert.equal(certificates.identity.material.certificate, first.certificate);
+    // As while an authority is exchanged.
+    write(foreign);
+    writeFileSync(caFile, ours.authority.certificate + theirs.authority.certificate);
+    assert.equal(await certificates.readAgain(), undefined);
+    assert.equal(certificates.identity.material.certificate, foreign.certificate);
+  });
+
   it('are refused with the name of the file that does not fit', async () => {
     await assert.rejects(
       OwnCertificates.open({ ...files, caFile: join(folder, 'none') }, options),
