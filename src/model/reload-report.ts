@@ -9,10 +9,14 @@ export interface ReloadReport {
   readonly refused: readonly string[];
 }
 
+/** Settings are checked as a whole, so one problem keeps all of them as they were. */
+const ALL_OTHERS = 'every other change of the settings, until all are right';
+
 /** `problems`: of the settings, which say from where each came. What is refused for the same reason is said once. */
 export function withProblems(report: ReloadReport, problems: readonly string[]): ReloadReport {
+  if (problems.length === 0) return report;
   const others = report.refused.filter((text) => !problems.some((problem) => problem.endsWith(text)));
-  return { ...report, refused: [...problems, ...others] };
+  return { ...report, refused: [...problems, ALL_OTHERS, ...others] };
 }
 
 /** A line for each part that is not empty. */

@@ -103,7 +103,7 @@ describe('a reload', () => {
     assert.deepEqual(report, { changed: [], needsRestart: [], refused: [] });
   });
 
-  it('says once why a file is refused that both the settings and the node have read', () => {
+  it('says once why a file is refused that both the settings and the node have read, and that no setting is taken', () => {
     const report = {
       changed: [],
       needsRestart: [],
@@ -111,7 +111,9 @@ describe('a reload', () => {
     };
     assert.deepEqual(withProblems(report, ['n.yaml:1:1: keyring-file: k.json is not JSON']).refused, [
       'n.yaml:1:1: keyring-file: k.json is not JSON',
+      'every other change of the settings, until all are right',
       'cert-file: no key',
     ]);
+    assert.deepEqual(withProblems(report, []), report);
   });
 });
