@@ -163,6 +163,7 @@ export class Coordinator {
       active,
       request: {
         ...request,
+        isPaused: this.#isPaused,
         candidates: [...candidates.eligible.filter(({ node }) => !gone.has(node)), ...newcomers].sort((a, b) =>
           a.node < b.node ? -1 : 1,
         ),

@@ -26,7 +26,7 @@ export interface ReportRequest {
 /** Undefined without any candidate. */
 export function explainPlan({ request, active }: ReportRequest): ShardPlanReport | undefined {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
-  const plan = planShards({ ...request, settings: { ...settings, moveCap: 0 } });
+  const plan = planShards({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });
   if (plan === undefined) return undefined;
   const moves = listMoves(plan, { request, active });
   const moved = moves.reduce((sum, { count }) => sum + count, 0);
@@ -268,8 +268,10 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0);
 }
 
-function notesOn({ candidates, traits, atMs, arrivals }: PlanRequest, settings: ShardSettings): string[] {
+function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, settings: ShardSettings): string[] {
   const notes: string[] = [];
+  if (isPaused === true)
+    notes.push('moves are paused: those that can wait begin when the last pause has ended; funkctl pause lists them');
   const update = traits && atMs !== undefined ? rollingUpdate(candidates, traits, { atMs, arrivals }) : undefined;
   if (atMs !== undefined && update !== undefined) {
     const seconds = Math.ceil((update.restsAtMs - atMs) / 1_000);

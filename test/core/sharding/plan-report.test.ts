@@ -163,6 +163,12 @@ describe('sharding: the report of a plan', () => {
     assert.deepEqual([rests.moved, rests.notes], [2, []]);
   });
 
+  it('in a pause: what will move after it, and that it waits', () => {
+    const made = report(mapOf('aaabbb'), { takers: 'abc', request: { isPaused: true } });
+    assert.equal(made.moved, 2);
+    assert.match(made.notes.join(), /^moves are paused/);
+  });
+
   it('of standbys: how many are new, how many for the zones, and who of them becomes owner', () => {
     const zones = new Map(
       [...'abcd'].map((name) => [name, { weight: 1, zone: name < 'c' ? 'x' : 'y' } as NodeTraits] as const),
