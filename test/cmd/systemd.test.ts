@@ -1,5 +1,6 @@
 /** What systemd is told about a node. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import type { NodeEvent, NodeView } from '../../src/index.ts';
 import { tellSystemd } from '../../cmd/funknode/systemd.ts';
@@ -49,6 +50,11 @@ describe('systemd', () => {
       'STOPPING=1',
       'STATUS=Leaving the cluster',
     ]);
+  });
+
+  it('starts a node again that has ended with 0, as for an upgrade', () => {
+    const unit = readFileSync(new URL('../../../examples/deploy/funknode.service', import.meta.url), 'utf8');
+    assert.match(unit, /^Restart=always$/m);
   });
 
   it('gets no pings for another process, and nothing where it did not ask', (t) => {
