@@ -159,8 +159,8 @@ function causeOf(
     { what: 'death', nodes: lost('dead'), text: 'failed' },
     { what: 'left', nodes: lost('left'), text: 'left' },
     { what: 'drain', nodes: lost('hung'), text: 'has an application that fails its check' },
-    { what: 'drain', nodes: lost('alive'), text: 'stops, or was drained or excluded' },
-    { what: 'lease', nodes: lost('unsure'), text: 'failed, or was drained or excluded' },
+    { what: 'drain', nodes: lost('alive'), text: 'stops, was drained or excluded, or was late for its lease' },
+    { what: 'lease', nodes: lost('unsure'), text: 'failed or stops, or was drained or excluded' },
     { what: 'joined', nodes: joined, text: 'new' },
     { what: 'joined', nodes: restarted, text: 'restarted' },
   ].filter(({ nodes }) => nodes.length > 0);

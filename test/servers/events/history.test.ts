@@ -68,12 +68,13 @@ describe('the history of a node', () => {
         ['drain', 'n2', 3],
       ],
     );
+    assert.match(notes.at(-1)?.text ?? '', /n2 stops, was drained or excluded, or was late for its lease$/);
     tell(mapOf(['n1', 'n4'], [0, 1, 0, 1]));
     tell(mapOf(['n1'], [0, 0, 0, 0]));
     assert.match(notes.at(-1)?.text ?? '', /2 of 4 shards.*n4 has an application that fails its check$/);
     handle.change({ role: 'Follower' });
     tell(mapOf(['n2'], [0, 0, 0, 0]));
-    assert.match(notes.at(-1)?.text ?? '', /4 of 4 shards.*n1 failed, or was drained or excluded; n2 new/);
+    assert.match(notes.at(-1)?.text ?? '', /4 of 4 shards.*n1 failed or stops, or was drained or excluded; n2 new/);
   });
 
   it('has a repeated warning once', () => {
