@@ -8,7 +8,8 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
   stop_grace_period: 30s
-  restart: on-failure
+  # Also after exit code 0, with which `funknode --signal-upgrade` ends a node.
+  restart: unless-stopped
   healthcheck:
     test: [CMD-SHELL, 'wget -q -O /dev/null "http://$$(hostname -i):7950/readyz"']
     interval: 10s
