@@ -19,7 +19,7 @@ const SIMULATED_MS_LEAST: number = SEEDS_LEAST * 72_000;
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
 /** The seeds give way to all other tests. On a slow machine a quarter of them must do after this time, so that the whole run keeps its limit. */
-const PATIENCE_MS: number = budget({ full: 15 * 60_000, long: Number.POSITIVE_INFINITY });
+const PATIENCE_MS: number = budget({ full: 10 * 60_000, long: Number.POSITIVE_INFINITY });
 
 describe('simulated clusters: many seeds', () => {
   it('every promise is kept, and everything heals, in new seeds', async (t) => {
