@@ -1,9 +1,9 @@
 /** The log store of the node: encodes batches here, and writes them in a thread of its own. raft.md 11, 12.2. */
-import { InFlightMap } from '../../base/in-flight-map.ts';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { assert, present } from '../../base/assert.ts';
+import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { ClusterId } from '../../model/ids.ts';
 import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
