@@ -30,7 +30,7 @@ type Times = readonly (readonly [what: string, ms: number])[];
 async function open(browser: Browser, node: Funknode): Promise<Page> {
   const page = await (await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
   await page.goto(`http://${node.endpoint('ep.http')}/`);
-  await page.getByText('2 of 5 voters may be lost').waitFor();
+  await page.getByText('2 of 5 voters can fail').waitFor();
   return page;
 }
 
@@ -42,10 +42,13 @@ async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
   const said = await watching;
   const msTo = (pattern: string): number =>
     (said.find(({ text }) => new RegExp(pattern).test(text))?.at ?? Number.POSITIVE_INFINITY) - killedAt;
-  const down = `The voter that led, ${leader.id}, is down`;
+  const down = `The previous leader, ${leader.id}, is down`;
   return [
     ['says that it is down', msTo(down)],
-    ['who leads, and how many may be lost', msTo(`${down}: n\\d leads now. 1 more may be lost`)],
+    [
+      'who leads, and how many may be lost',
+      msTo(`${down}: n\\d is now the leader. The cluster can tolerate the loss of 1 more`),
+    ],
     ['that its shards have new owners', msTo(`${leader.id} serves none now`)],
   ];
 }
@@ -56,7 +59,7 @@ async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
   await own.kill();
   await page.getByText(new RegExp(`live, as (?!${own.id})n\\d sees it`)).waitFor();
   const liveMs = Date.now() - killedAt;
-  await page.getByText(/is down.* 1 more may be lost/).waitFor();
+  await page.getByText(/is down.* The cluster can tolerate the loss of 1 more/).waitFor();
   return [
     ['is live at another node', liveMs],
     ['says there that it is down', Date.now() - killedAt],

@@ -73,11 +73,17 @@ function ownerOf({ owners, ownerOf: places }: Plan, shard: number): Owner {
 }
 
 function titleOf(before: string, nodes: string, moved: number): string {
-  if (before === '') return `${nodes} begins alone with ${SHARDS} shards`;
+  if (before === '') return `${nodes} starts alone with ${SHARDS} shards`;
   const came = [...nodes].filter((node) => !before.includes(node));
   const went = [...before].filter((node) => !nodes.includes(node));
-  const what = came.length > 0 ? `${came.join()} comes` : `${went.join()} goes`;
+  const what = came.length > 0 ? `${came.join()} joins` : `${went.join()} leaves`;
   return `${what}: ${moved} of ${SHARDS} shards move`;
+}
+
+/** One path with a vertical stroke for each shard, which is much smaller than a rectangle for each. */
+function drawCells(shards: readonly number[], y: number, height: number, color: string | undefined): string {
+  const strokes = shards.map((shard) => `M${LEFT + shard * CELL + (CELL - 1) / 2} ${y}v${height}`).join('');
+  return strokes === '' ? '' : `<path d="${strokes}" stroke="${color}" stroke-width="${CELL - 1}"/>`;
 }
 
 function draw(rows: readonly Step[]): string {
@@ -85,15 +91,12 @@ function draw(rows: readonly Step[]): string {
   const strips = rows.map(({ title, plan, moved }, row) => {
     const top = row * ROW;
     const text = `<text x="${LEFT}" y="${top + 16}">${title}</text>`;
-    const cells = Array.from({ length: SHARDS }, (_, shard) => {
-      const x = LEFT + shard * CELL;
-      const { node } = ownerOf(plan, shard);
-      const mark = moved.has(shard)
-        ? `<rect x="${x}" y="${top + 20}" width="${CELL - 1}" height="3" fill="#222"/>`
-        : '';
-      return `${mark}<rect x="${x}" y="${top + 24}" width="${CELL - 1}" height="12" fill="${COLOURS[node]}"/>`;
+    const shards = Array.from({ length: SHARDS }, (_, shard) => shard);
+    const cells = plan.owners.map(({ node }) => {
+      const owned = shards.filter((shard) => ownerOf(plan, shard).node === node);
+      return drawCells(owned, top + 24, 12, COLOURS[node]);
     });
-    return `${text}${cells.join('')}`;
+    return `${text}${drawCells([...moved], top + 20, 3, '#222')}${cells.join('')}`;
   });
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="12" fill="#222">
 <rect width="${WIDTH}" height="${height}" fill="#fff"/>

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { Program, scratch, type Use } from './lib/program.ts';
@@ -12,11 +13,13 @@ import { wordsOf } from './lib/words.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
 const NOTHING = 'console.log(0); setInterval(() => undefined, 1e6)';
+/** A program saves its code cache after 3 s. */
+const WARM_UP_MS = 4_000;
 
 const words = wordsOf({ trials: { fallback: 9, least: 1, most: 1_000 } });
 
-/** When the program has printed a line with `sign`. */
-async function useAt(sign: string, args: readonly string[]): Promise<Use> {
+/** The resources used until the program has printed a line with `sign`. It is killed `lingerMs` later. */
+async function useAt(sign: string, args: readonly string[], lingerMs = 0): Promise<Use> {
   let program: Program | undefined;
   const use = await new Promise<Use>((resolve, reject) => {
     const started = new Program([process.execPath, ...args], (line) => {
@@ -25,6 +28,7 @@ async function useAt(sign: string, args: readonly string[]): Promise<Use> {
     program = started;
     void started.ended.then(() => reject(new Error(`it ended: ${args.join(' ')}`)));
   });
+  await sleep(lingerMs);
   await program?.kill();
   return use;
 }
@@ -41,13 +45,15 @@ await inOwnNetwork(async () => {
   ]);
   printHead(`start of a node: ${words.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
   const uses = new Map<string, Use[]>([...programs.keys(), 'node alone'].map((name) => [name, []]));
-  for (let trial = 0; trial < words.trials; trial++) {
+  // Trial -1 fills the code cache, and is not counted.
+  for (let trial = -1; trial < words.trials; trial++) {
     for (const [name, program] of programs) {
       const data = join(scratch, `${[...programs.keys()].indexOf(name)}-${trial}`);
       const cluster = ['--interface', '127.0.0.1', '--bootstrap', '--data-dir', data, '--log-format', 'json'];
-      uses.get(name)?.push(await useAt('"to":"Operational"', [...program, ...cluster]));
+      const use = await useAt('"to":"Operational"', [...program, ...cluster], trial < 0 ? WARM_UP_MS : 0);
+      if (trial >= 0) uses.get(name)?.push(use);
     }
-    uses.get('node alone')?.push(await useAt('0', ['-e', NOTHING]));
+    if (trial >= 0) uses.get('node alone')?.push(await useAt('0', ['-e', NOTHING]));
   }
   for (const [name, all] of uses) {
     print(name);

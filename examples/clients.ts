@@ -18,10 +18,23 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
+/** The key in `/<key>`, decoded as the client hashed it; undefined if the URL is malformed. */
+function keyOf(url: string): string | undefined {
+  try {
+    return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
+  } catch {
+    return undefined;
+  }
+}
+
 /** The service: returns the owner of a key, and refuses keys of other nodes. */
 async function serve(node: FunkNode): Promise<Server> {
   const server = createServer((request, response) => {
-    const key = (request.url ?? '/').slice(1);
+    const key = keyOf(request.url ?? '/');
+    if (key === undefined) {
+      response.writeHead(400).end('the URL is malformed');
+      return;
+    }
     const shard = shardOfString(key, node.shards.count);
     const ownership = node.owns(shard);
     if (ownership !== undefined) {
@@ -68,7 +81,10 @@ const web = shardFetch({ source: reader, endpoint: 'web' });
 async function askAll(): Promise<Set<string>> {
   const owners = new Set<string>();
   for (const key of KEYS) {
-    const answer = await web.fetch(`/${key}`, { shardOf: (count) => shardOfString(key, count), signal: patience });
+    const answer = await web.fetch(`/${encodeURIComponent(key)}`, {
+      shardOf: (count) => shardOfString(key, count),
+      signal: patience,
+    });
     const text = await answer.text();
     say(`client: ${text}`);
     owners.add(text.slice(-1));

@@ -128,6 +128,20 @@ async function queue(): Promise<void> {
   }
 }
 
+async function failedItems(): Promise<void> {
+  const send = (letter: QueueItem): Promise<void> => Promise.reject(new Error(`${letter.text} has no address`));
+  const letters = shared.queue('letters', { maxAttempts: 1, onError: (error) => console.log(`${error}`) });
+  await letters.put('a letter to nobody');
+  for await (const letter of letters) {
+    await send(letter).catch((error) => letter.fail(error));
+    break;
+  }
+  for (const failed of await letters.failed()) {
+    console.log(`${failed.text} failed ${failed.attempts} times: ${failed.error}`);
+    await failed.remove(); // or failed.retry()
+  }
+}
+
 async function barrier(): Promise<void> {
   const others = [1, 2].map(() => shared.barrier('load-test', 3));
   await shared.barrier('load-test', 3, { timeoutMs: 60_000 });
@@ -151,7 +165,7 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 const recipes = [lock, semaphore, readWriteLock, election, singleton, once, schedule, ephemeralKey, serviceTracker];
-for (const recipe of [...recipes, healthMonitor, transaction, observer, syncer, counter, queue, barrier])
+for (const recipe of [...recipes, healthMonitor, transaction, observer, syncer, counter, queue, failedItems, barrier])
   await recipe();
 await shared.close();
 console.log('done');

@@ -19,6 +19,11 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
+/** The name in `/<name>`, decoded: `ann@x.com` and `ann%40x.com` must have one owner. The router answers 400 if this throws. */
+function nameOf(url: string): string {
+  return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
+}
+
 /** A node, its counters, and the server that accepts requests for all of them. */
 class CounterNode {
   readonly node: FunkNode;
@@ -41,12 +46,13 @@ class CounterNode {
     this.#router = new ShardRouter(this.node, { service: 'counter' });
     this.#routing = new HttpRouting(this.#router);
     const handler = this.#routing.handler(
-      ({ url = '/' }, shardCount) => shardOfString(url, shardCount),
+      ({ url = '/' }, shardCount) => shardOfString(nameOf(url), shardCount),
       ({ url = '/' }, response, ownership) => {
-        const count = (this.#counts.get(url) ?? 0) + 1;
-        this.#counts.set(url, count);
+        const name = nameOf(url);
+        const count = (this.#counts.get(name) ?? 0) + 1;
+        this.#counts.set(name, count);
         // Writes to a store should include the fencing token, to exclude an owner that was paused meanwhile.
-        response.end(`${this.node.id} has seen ${url.slice(1)} ${count} times, token ${ownership?.epoch}`);
+        response.end(`${this.node.id} has seen ${name} ${count} times, token ${ownership?.epoch}`);
       },
     );
     this.#server = createServer(handler).listen(0, '127.0.0.1');
@@ -70,7 +76,7 @@ class CounterNode {
 
 async function ask(through: CounterNode): Promise<void> {
   for (const name of NAMES) {
-    const response = await fetch(`http://127.0.0.1:${through.port}/${name}`);
+    const response = await fetch(`http://127.0.0.1:${through.port}/${encodeURIComponent(name)}`);
     say(`through ${through.node.id}: ${response.status} ${await response.text()}`);
   }
 }

@@ -9,7 +9,15 @@ export { StorageError } from './io/storage/disk-errors.ts';
 export { meaningOf } from './io/storage/describe-entry.ts';
 export { type BegunCluster, NotAPeerError } from './io/offline/new-cluster.ts';
 export {
+  EtcdRecoveryError,
+  type EtcdRecoveryOptions,
+  type ForcedInEtcd,
+  forceNewClusterInEtcd,
+} from './io/offline/etcd-recovery.ts';
+export { TokenFloorError } from './io/offline/floor-time.ts';
+export {
   copyDirectory,
+  type FloorOptions,
   forceNewCluster,
   type Inspection,
   inspectDirectory,

@@ -9,15 +9,24 @@ export type { Counter } from './recipes/counter.ts';
 export type { CronTimes } from './recipes/cron.ts';
 export type { Leader, LeadOptions } from './recipes/election.ts';
 export type { EphemeralKey, EphemeralOptions } from './recipes/ephemeral-key.ts';
-export { CoordinationClosedError, LostError, StoreRefusedError } from './recipes/errors.ts';
+export {
+  ClockSkewError,
+  CoordinationClosedError,
+  LostError,
+  StoreRefusedError,
+  WorkFailedError,
+} from './recipes/errors.ts';
 export type { KeyEntry, FollowOptions, KeyChange } from './recipes/follow.ts';
 export type { Health, HealthOptions } from './recipes/health.ts';
 export type { Hold, Term } from './recipes/hold.ts';
 export type { Mirror } from './recipes/mirror.ts';
 export type { RunCoordinator } from './recipes/node-cron.ts';
 export type { OnceJob, OnceResult } from './recipes/once.ts';
-export type { Queue, QueueItem } from './recipes/queue.ts';
+export type { FailedItem, Queue, QueueOptions } from './recipes/queue.ts';
+export type { QueueItem } from './recipes/queue-item.ts';
+export type { RetryOptions } from './recipes/retry-policy.ts';
 export type { Run, Schedule, ScheduledJob, ScheduleOptions } from './recipes/schedule.ts';
+export type { FailedRun } from './recipes/schedule-keys.ts';
 export type { Service, Singleton, SingletonOptions } from './recipes/singleton.ts';
 export { NoClientEndpointError, type NodeWithClients, type StoreAddress, type StoreSource } from './recipes/source.ts';
 export type { Transaction, TransactionOptions } from './recipes/transaction.ts';

@@ -236,7 +236,7 @@ export class FakeNodeHandle extends NodeHandle {
     const { voters } = this.#view.configuration;
     if (voters.some((voter) => voter.startsWith(`${node}@`))) throw new AlreadyMemberError(node);
     const member = this.#view.members.find((one) => one.name === node);
-    if (member === undefined) throw new UnknownNodeError(node, 'gossip does not know it');
+    if (member === undefined) throw new UnknownNodeError(node, 'it is not a known gossip member');
     if (!member.tags.has(TAG_EP_RAFT)) throw new UnknownNodeError(node, `it has no tag ${TAG_EP_RAFT}`);
     this.#setVoters([...voters, member.memberId ?? fakeMemberId(node)].sort());
   }

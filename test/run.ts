@@ -1,20 +1,22 @@
 /**
  * Runs built test files, a few processes at a time: a line for each file as it ends, then the slowest, then the failures whole, and last the summary in the form of
- * Node's own runner. `FUNKNODE_TESTS` says which files and with which budget (`test/budget.ts`). With parts of paths as arguments it runs these files only, and prints
- * their tests one by one.
+ * Node's own runner. `--tests=` or `FUNKNODE_TESTS` says which files and with which budget (`test/budget.ts`). With parts of paths as arguments it runs these files only, and prints
+ * their tests one by one. A failed file fails the run, unless `test/flaky.txt` lists it and it passes a single retry.
  */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
+import { PATH_ARGUMENTS } from './tools/select-tests.ts';
 import { SELECTION } from './budget.ts';
+import { parseFlakyFiles } from './tools/flaky-files.ts';
 import { PRELOAD, PROCESSOR_TIME } from './tools/test-process.ts';
 import { ROOT } from './tools/source-tree.ts';
 import { isSelected, type TestFile, testFiles } from './tools/test-files.ts';
 
-const filters: readonly string[] = process.argv.slice(2).map((part) => part.replace(/\.js$/, '.ts'));
+const filters: readonly string[] = PATH_ARGUMENTS.map((part) => part.replaceAll('\\', '/').replace(/\.js$/, '.ts'));
 /** With tests of real processes, which mostly wait, runs one proof at a time, which gives way to them (`test/tools/test-process.ts`). */
 const IS_MIXED: boolean = SELECTION === 'all' || SELECTION === 'long';
 const CONCURRENCY: number = IS_MIXED ? 4 : 3;
@@ -22,12 +24,12 @@ const CONCURRENCY: number = IS_MIXED ? 4 : 3;
 const BESIDE = /^test\/sim\/many-seeds/;
 /** A file that hangs fails. Most take a minute or two; many seeds, which give way to all others, as long as the whole run. */
 const FILE_TIMEOUT_MS: number = (SELECTION === 'long' ? 180 : 24) * 60_000;
+/** A failed test may leave processes that keep its file from ending. The file is aborted when it reports nothing more for this long. */
+const SILENCE_AFTER_FAILURE_MS = 120_000;
 /** Processor time of a file in `npm test`, which is to end within two minutes on two cores: more is told, and three times as much fails. */
 const QUICK_FILE_SECONDS = 10;
 const QUICK_FILE_SECONDS_MAX = 3 * QUICK_FILE_SECONDS;
 const SLOWEST = 10;
-/** So many files with real processes may run once more, alone: on a busy machine some limits do not hold. More failures are no accident. */
-const SECOND_RUNS_MAX = 3;
 /** Files that take long start first, so that short ones fill the time at the end: proofs, real ones, and then these of `npm test`. */
 const ORDER: readonly TestFile['part'][] = ['proofs', 'real', 'quick'];
 const SLOW = /^test\/(?:sim\/fixed-seeds|core\/cluster\/identity\/|io\/transport\/etcd-link)/;
@@ -54,7 +56,12 @@ async function runFile(file: TestFile): Promise<FileResult> {
   const events: RunnerEvent[] = [];
   const files = [join(ROOT, 'dist', file.name.replace(/\.ts$/, '.js'))];
   let processorSeconds = 0;
-  for await (const event of run({ files, timeout: FILE_TIMEOUT_MS }) as AsyncIterable<RunnerEvent>) {
+  const abort = new AbortController();
+  let silence: NodeJS.Timeout | undefined;
+  const reported = run({ files, timeout: FILE_TIMEOUT_MS, signal: abort.signal }) as AsyncIterable<RunnerEvent>;
+  for await (const event of reported) {
+    if (event.type === 'test:fail') silence ??= setTimeout(() => abort.abort(), SILENCE_AFTER_FAILURE_MS);
+    silence?.refresh();
     const processorMs = event.type === 'test:stdout' ? PROCESSOR_TIME.exec(event.data.message ?? '')?.[1] : undefined;
     if (processorMs !== undefined) {
       processorSeconds = Number(processorMs) / 1_000;
@@ -65,6 +72,7 @@ async function runFile(file: TestFile): Promise<FileResult> {
     if (counted !== undefined) counts[counted] = Number(count);
     else if (!event.data.message?.startsWith('duration_ms ')) events.push(event);
   }
+  clearTimeout(silence);
   const result = { file, processorSeconds, events, counts };
   if (filters.length > 0) process.stdout.write((await report(events)).tests);
   const seconds = ((performance.now() - begun) / 1_000).toFixed(1);
@@ -116,7 +124,12 @@ async function printFailures({ file, events }: FileResult): Promise<void> {
   console.log(`\n✖ ${file.name}\n${printed.join('')}${(await report(events)).failures}`);
 }
 
-const matching: readonly TestFile[] = testFiles().filter(
+const allFiles: readonly TestFile[] = testFiles();
+const flakyFiles: ReadonlyMap<string, string> = parseFlakyFiles(
+  readFileSync(join(ROOT, 'test', 'flaky.txt'), 'utf8'),
+  allFiles.map(({ name }) => name),
+);
+const matching: readonly TestFile[] = allFiles.filter(
   ({ name }) => filters.length === 0 || filters.some((part) => name.includes(part)),
 );
 const files: readonly TestFile[] = matching
@@ -157,15 +170,13 @@ if (slowest.length > 1) {
   for (const { file, processorSeconds } of slowest)
     console.log(`${processorSeconds.toFixed(1).padStart(7)} s  ${file.name}`);
 }
-const unsteady: readonly FileResult[] = results.filter((result) => result.file.part === 'real' && hasFailed(result));
-if (SELECTION === 'all' && filters.length === 0 && unsteady.length <= SECOND_RUNS_MAX)
-  for (const first of unsteady) {
-    await printFailures(first);
-    console.log('\nonce more, alone:');
-    const second = await runFile(first.file);
-    results.splice(results.indexOf(first), 1, second);
-    if (!hasFailed(second)) console.log('! a fault that shows now and then, of the product or of the test: find it');
-  }
+for (const [index, first] of results.entries()) {
+  const cause = flakyFiles.get(first.file.name);
+  if (cause === undefined || !hasFailed(first)) continue;
+  await printFailures(first);
+  console.log(`\n! retrying ${first.file.name}, which test/flaky.txt lists; suspected cause: ${cause}`);
+  results[index] = await runFile(first.file);
+}
 for (const result of results.filter(hasFailed)) await printFailures(result);
 for (const { file, processorSeconds } of results.filter(isTooSlow))
   console.log(

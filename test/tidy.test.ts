@@ -27,7 +27,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'servers/console': 'base model io handle console',
   'servers/discovery': 'base model handle',
   'servers/etcd': 'base model wire gen io handle servers/grpc',
-  'servers/events': 'base model handle',
+  'servers/events': 'base model io handle',
   'servers/grpc': 'base model',
   'servers/management': 'base model wire gen io handle',
   'servers/metrics': 'base model io handle',
@@ -35,8 +35,9 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'servers/serf-rpc': 'base model wire handle',
   client: 'base model wire gen io handle servers/events servers/management servers/routing',
   recipes: 'base model gen io handle client servers/events',
-  config: 'base model wire core/cluster core/liveness core/raft core/serf core/sharding core/swim servers/events',
+  config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim servers/events',
   node: '*',
+  testing: '*',
 };
 /** Of a core, other folders import these files only, and the one that is named after it. */
 const CORE_ENTRIES = ['messages', 'config', 'errors'];
@@ -48,11 +49,17 @@ const PUBLIC = [
   'src/offline.ts',
   'src/recipes.ts',
   'src/routing.ts',
+  'src/testing.ts',
   'src/model/',
   'src/config/',
   'src/servers/discovery/',
   'src/client/login.ts',
+  'src/io/package-version.ts',
+  'src/io/platform/',
+  'src/io/runtime.ts',
+  'src/io/storage/durable-files.ts',
   'src/io/tls/credential-file.ts',
+  'src/io/user-file.ts',
 ];
 
 /** The only folders that may import each package. Tests may import all of them. */
@@ -61,7 +68,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@grpc/proto-loader': ['src/io', 'src/servers/management', 'src/gen', 'examples'],
   '@grpc/reflection': ['src/servers/management'],
   '@opentelemetry/api': ['src/servers/routing'],
-  'grpc-health-check': ['src/servers/management'],
+  croner: ['src/recipes'],
   protobufjs: ['src/servers/management'],
   'multicast-dns': ['src/servers/discovery'],
   preact: ['src/console/page'],
@@ -351,13 +358,24 @@ describe('tidy: sources', () => {
       'package-lock.json',
       'tsconfig.json',
       'README.md',
+      'CHANGELOG.md',
       'LICENSE',
       'proto',
       'src',
       'test',
       'cmd',
     ];
-    const allowed = new Set([...agreed, 'grafana', 'docs', 'examples', 'bench', '.ci', '.npmrc', '.gitignore']);
+    const allowed = new Set([
+      ...agreed,
+      'grafana',
+      'docs',
+      'examples',
+      'bench',
+      '.ci',
+      '.npmrc',
+      '.gitignore',
+      '.gitattributes',
+    ]);
     const top = new Set(paths.map((path) => path.split('/')[0] as string));
     none(
       [...top].filter((name) => !allowed.has(name)),

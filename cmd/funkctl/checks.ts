@@ -1,6 +1,6 @@
 /** What `funkctl check` finds in a cluster, as a pure function of what its nodes have answered. */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
-import { durationText } from './durations.ts';
+import { formatDuration } from '../../src/model/text/durations.ts';
 
 /** In the order of the exit codes of monitoring plug-ins. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
@@ -80,13 +80,13 @@ function votersOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
   );
-  if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node knows who votes' };
+  if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node knows the voters' };
   const { voterCount, votersDown } = first;
   const spare = Math.floor((voterCount - 1) / 2) - votersDown;
   const hasLeader = all.some(({ role }) => role === 'Leader');
   const down = votersDown === 0 ? '' : `, ${votersDown} of them down`;
-  const text = `${voterCount} voters${down}: ${spare < 0 ? 'no majority is left' : `${spare} more may be lost`}`;
-  if (!hasLeader) return { name: 'voters', grade: 'critical', text: `${text}; no node leads`, value: spare };
+  const text = `${voterCount} ${voterCount === 1 ? 'voter' : 'voters'}${down}: ${spare < 0 ? 'quorum is lost' : `${spare} ${votersDown === 0 ? '' : 'more '}can fail`}`;
+  if (!hasLeader) return { name: 'voters', grade: 'critical', text: `${text}; there is no leader`, value: spare };
   return { name: 'voters', grade: below(spare, limits), text, value: spare };
 }
 
@@ -100,7 +100,7 @@ function shardsOf({ owners, nodes }: ClusterReading, limits: Limits): Finding {
   const text =
     unserved === 0
       ? 'all shards are served'
-      : `${unserved} shards are served by nobody: ${namesOf(idle.map((owner) => owner.nodeId))} owns them`;
+      : `${unserved} shards are not served; they are owned by ${namesOf(idle.map((owner) => owner.nodeId))}`;
   return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
@@ -113,13 +113,13 @@ function nodesOf({ members, nodes }: ClusterReading): Finding {
     .map(({ name }) => name);
   const texts = [
     ...(failed.length === 0 ? [] : [`${namesOf(failed)} failed`]),
-    ...(silent.length === 0 ? [] : [`${namesOf(silent)} did not answer funkctl`]),
+    ...(silent.length === 0 ? [] : [`${namesOf(silent)} did not respond to funkctl`]),
   ];
   const value = failed.length + silent.length;
   return {
     name: 'nodes',
     grade: value === 0 ? 'ok' : 'warning',
-    text: texts.join('; ') || `${nodes.size} nodes answer`,
+    text: texts.join('; ') || (nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`),
     value,
   };
 }
@@ -131,40 +131,42 @@ function diskOf(nodes: readonly NodeReading[]): Finding {
   const grade = isFull ? 'critical' : short.length > 0 ? 'warning' : 'ok';
   const texts = [
     ...short.map(({ status }) => `${status.nodeId} is ${status.room === 'full' ? 'full' : 'nearly full'}`),
-    ...hanging.map(({ status }) => `${status.nodeId} hangs`),
+    ...hanging.map(({ status }) => `${status.nodeId} is stalled`),
   ];
-  return { name: 'disk', grade, text: texts.join(', ') || 'all disks have space', value: texts.length };
+  return { name: 'disk', grade, text: texts.join(', ') || 'all disks have free space', value: texts.length };
 }
 
 function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   const ahead = nodes.toSorted((a, b) => a.aheadMs - b.aheadMs);
   const [slow, fast] = [ahead[0], ahead.at(-1)];
   if (slow === undefined || fast === undefined || slow === fast)
-    return { name: 'clocks', grade: 'ok', text: 'there is one clock', value: 0 };
+    return { name: 'clocks', grade: 'ok', text: 'there is no other node to compare with', value: 0 };
   // What the way of the answers may have added is no difference.
   const apart = Math.max(0, Math.round(fast.aheadMs - slow.aheadMs - (fast.roundTripMs + slow.roundTripMs) / 2));
   const text =
     apart === 0
-      ? 'no difference is found'
-      : `that of ${fast.status.nodeId} is ${durationText(apart)} ahead of that of ${slow.status.nodeId}`;
+      ? 'no measurable difference'
+      : `the clock of ${fast.status.nodeId} is ${formatDuration(apart)} ahead of ${slow.status.nodeId}`;
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 
 function loopOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
-  const text = `timers are at most ${delay} ms late${worst === undefined ? '' : `, on ${worst.status.nodeId}`}`;
+  const text = `the largest event loop delay is ${delay} ms${worst === undefined ? '' : `, on ${worst.status.nodeId}`}`;
   return { name: 'loop', grade: above(delay, limits), text, value: delay };
 }
 
 function certificatesOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   const secured = nodes.filter(({ status }) => status.certificateEndsInMs !== 0);
   const first = secured.toSorted((a, b) => a.status.certificateEndsInMs - b.status.certificateEndsInMs)[0]?.status;
-  if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes have none' };
+  if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes do not use certificates' };
   const left = first.certificateEndsInMs;
   const grade = below(left, limits);
   const text =
-    left < 0 ? `that of ${first.nodeId} has ended` : `the first ends in ${durationText(left)}, on ${first.nodeId}`;
+    left < 0
+      ? `the certificate of ${first.nodeId} has expired`
+      : `the first to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
   return {
     name: 'certificates',
     grade: grade === 'ok' && first.certificateIsOverdue ? 'warning' : grade,
@@ -174,7 +176,7 @@ function certificatesOf(nodes: readonly NodeReading[], limits: Limits): Finding 
 }
 
 function versionsOf(nodes: readonly NodeReading[]): Finding {
-  const versions = [...new Set(nodes.map(({ status }) => status.version || 'an older one'))].sort();
+  const versions = [...new Set(nodes.map(({ status }) => status.version || 'an older version'))].sort();
   const grade = versions.length > 1 ? 'warning' : 'ok';
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
 }
@@ -183,7 +185,7 @@ function applicationsOf({ members }: ClusterReading): Finding {
   const down = members
     .filter(({ serfState, tags }) => serfState === 'alive' && tags['fn.app'] === 'down')
     .map(({ name }) => name);
-  const text = down.length === 0 ? 'none fails its check' : `that of ${namesOf(down)} fails its check`;
+  const text = down.length === 0 ? 'no health check is failing' : `the health check is failing on ${namesOf(down)}`;
   return { name: 'applications', grade: down.length === 0 ? 'ok' : 'warning', text, value: down.length };
 }
 

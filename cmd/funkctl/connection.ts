@@ -24,7 +24,7 @@ import { connectAt, NoCredentialError } from './secured-connection.ts';
 /** Without `--cluster-name`. */
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 /** A busy node on this machine answers within this time. Where nobody listens, the refusal comes at once. */
-const LOCAL_MS = 2_000;
+const LOCAL_MS = 5_000;
 /** Duration of an mDNS search, the same as in clusterfunk. */
 const LOOK_MS = 1_000;
 /** Nodes found by mDNS that are tried at a time. */
@@ -88,7 +88,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
     if (found.length === 0) break;
   }
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
-  throw noNode(`${local}, and mDNS finds no node of cluster "${name}" that answers`);
+  throw noNode(`${local}, and mDNS found no reachable node of cluster "${name}"`);
 }
 
 /**
@@ -251,10 +251,10 @@ function closeOthers(tries: readonly Promise<ManagementClient>[], chosen: Manage
 
 function noNode(what: string, cause?: unknown): ExitError {
   const advice =
-    'give --endpoint host:port (or FUNKCTL_ENDPOINT) with the management address that the node printed at its start';
+    'set --endpoint host:port (or FUNKCTL_ENDPOINT) to the management address that the node printed at startup';
   const isNew = readCredentials().credentials.length === 0;
   const login = isNew
-    ? '. For a secured cluster, log in once: "funkctl --endpoint HOST login" takes a token, and later commands find the way'
+    ? '. For a secured cluster, log in once with "funkctl --endpoint HOST login" and a token; later commands then find the cluster automatically'
     : '';
   return new ExitError(EXIT_UNREACHABLE, `${what}; ${advice}${login}`, { cause });
 }

@@ -2,14 +2,16 @@
 /** The program `funkctl`: its commands and options. The code of a command is loaded when it runs. */
 import type { ShardSettingsChange } from '../../src/client.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
-import { readFileSync } from 'node:fs';
 import { Argument, Command, CommanderError, Option } from 'commander';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
-import type { CasFlags, GetFlags } from './commands/kv.ts';
-import { loginOf, parseCount, parseSwitch, parseTimeout, withPlainSwitches } from './options.ts';
+import { loginOf, parseRequestTimeout, parseSwitch, parseTimeout, withPlainSwitches } from './options.ts';
 import { addOperationsVerbs } from './operations-verbs.ts';
 import { addSecurityVerbs } from './security-verbs.ts';
-import { gathered, globals, identified, idOf, verb } from './verbs.ts';
+import { fullHelp, HELP_CONFIGURATION } from './help.ts';
+import { addKvVerbs } from './kv-verbs.ts';
+import { addUsageHints, gathered, globals, identified, idOf, verb } from './verbs.ts';
+import { packageVersion } from '../../src/io/package-version.ts';
+import { printJson, printLine, printNotice } from '../terminal.ts';
 
 /** A drain waits until the node has released its shards. */
 const DRAIN_TIMEOUT_MS = 120_000;
@@ -18,42 +20,52 @@ const KEYS_TIMEOUT_MS = 60_000;
 /** The state may have many megabytes. */
 const BACKUP_TIMEOUT_MS = 120_000;
 
+const LIST_NODES = 'list the nodes with their Raft and Serf state, as the leader sees them';
+
 function program(): Command {
   const funkctl = new Command('funkctl')
-    .description(
-      'Shows the state of a funknode cluster and manages it. Commands go to one node, which passes them on to the leader if needed.',
-    )
-    .version(version(), '--version', 'print the version')
+    .description('Inspects and manages a funknode cluster through any node, which forwards to the leader if needed.')
+    .version(packageVersion(), '--version', 'print the version')
     .addOption(new Option('-e, --endpoint <host:port>', 'management address of any node').env('FUNKCTL_ENDPOINT'))
     .addOption(new Option('--server <host:port>', 'the same as --endpoint').hideHelp())
-    .option('-n, --cluster-name <name>', 'fail unless the node is of this cluster; mDNS looks for it (clusterfunk)')
-    .option('--interface <address>', 'address or network interface on which to look for a node')
+    .option('-n, --cluster-name <name>', 'cluster to find by mDNS (clusterfunk); a node of any other is an error')
+    .option('--interface <address>', 'address or network interface on which to search for a node')
     .option(
       '-z, --zeroconf [bool]',
-      'find a node by mDNS if --endpoint is not given and none runs on this machine',
+      'find a node by mDNS if --endpoint is not set and none runs on this machine',
       parseSwitch,
       true,
     )
     .addOption(
-      new Option(
-        '--timeout <duration>',
-        'how long to wait for the answer (10s; drain and backup: 2m; keys: 1m)',
-      ).argParser(parseTimeout),
+      new Option('--timeout <duration>', 'request timeout (default: 10s; drain and backup: 2m; keys: 1m)').argParser(
+        parseRequestTimeout,
+      ),
     )
     .option('--json', 'print JSON', false)
     .addOption(
-      new Option('--ca-file <path>', 'for certificates of your own: the authority of the nodes').env('FUNKCTL_CA_FILE'),
+      new Option('--ca-file <path>', 'CA of the nodes, if the cluster uses your own certificates').env(
+        'FUNKCTL_CA_FILE',
+      ),
     )
-    .addOption(new Option('--cert-file <path>', 'your certificate by that authority').env('FUNKCTL_CERT_FILE'))
-    .addOption(new Option('--key-file <path>', 'the key of --cert-file').env('FUNKCTL_KEY_FILE'))
+    .addOption(new Option('--cert-file <path>', 'your client certificate, signed by that CA').env('FUNKCTL_CERT_FILE'))
+    .addOption(new Option('--key-file <path>', 'private key for --cert-file').env('FUNKCTL_KEY_FILE'))
     .addOption(
-      new Option('--user <name:password>', 'a user of the cluster, as etcdctl takes it')
+      new Option('--user <name:password>', 'user name and password, as in etcdctl')
         .env('FUNKCTL_USER')
         .argParser(loginOf),
     )
-    .showSuggestionAfterError()
-    .configureHelp({ showGlobalOptions: true })
+    .addOption(new Option('--help-all', 'print the help of every command'))
+    .helpOption('-h, --help', 'print help')
+    .configureHelp(HELP_CONFIGURATION)
     .exitOverride();
+  addUsageHints(funkctl).on('option:help-all', () => {
+    process.stdout.write(fullHelp(funkctl));
+    throw new CommanderError(EXIT_DONE, 'commander.helpDisplayed', '');
+  });
+  verb(funkctl, 'version', 'print the version of funkctl').action((_options, command) => {
+    if (globals(command).json) printJson({ version: packageVersion() });
+    else printLine(packageVersion());
+  });
   addReadingVerbs(funkctl);
   addSteeringVerbs(funkctl);
   addGossipVerbs(funkctl);
@@ -66,37 +78,38 @@ function program(): Command {
 }
 
 function addReadingVerbs(funkctl: Command): void {
-  verb(funkctl, 'status', 'state of a node and its cluster, and what it waits for').action(
+  verb(funkctl, 'status', 'show the state of a node and its cluster, and what the node is waiting for').action(
     async (_options, command) => {
       const { showStatus } = await import('./commands/status.ts');
       await showStatus(globals(command));
     },
   );
-  verb(funkctl, 'nodes', 'nodes as the leader sees them: Raft and Serf state')
-    .addOption(new Option('--show-all').hideHelp())
-    .action(async (_options, command) => {
-      const { showNodes } = await import('./commands/nodes.ts');
-      await showNodes(globals(command));
-    });
-  verb(funkctl, 'members', 'all members by gossip: role, age, state, last heartbeat')
+  verb(funkctl, 'leader', 'print the ID of the leader; exits with 1 if there is none').action(
+    async (_options, command) => {
+      const { showLeader } = await import('./commands/leader.ts');
+      await showLeader(globals(command));
+    },
+  );
+  verb(funkctl, 'nodes', LIST_NODES).addOption(new Option('--show-all').hideHelp()).action(listNodes);
+  verb(funkctl, 'members', 'list all gossip members with their role, age, state and last heartbeat')
     .option('--tags', 'also show gossip addresses and tags')
-    .option('--name <regex>', 'only members whose name matches completely')
+    .option('--name <regex>', 'only members whose whole name matches')
     .option('--status <regex>', 'only members in this state: alive, leaving, left, failed')
-    .option('--tag <tag=regex>', 'only members whose tag matches completely; repeatable', gathered, [])
+    .option('--tag <tag=regex>', 'only members whose whole tag value matches; repeatable', gathered, [])
     .action(async (flags: MemberFlags, command) => {
       const { showMembers } = await import('./commands/members.ts');
       await showMembers({ ...globals(command), ...flags });
     });
-  verb(funkctl, 'get', 'members as Easegress lists them: get member [name]')
-    .argument('<kind>', 'member')
-    .argument('[name]', 'only this one')
+  verb(funkctl, 'get', 'list members in the format of Easegress: get member [name]')
+    .argument('<kind>', 'must be "member"')
+    .argument('[name]', 'show only this member')
     .action(async (kind: string, name: string | undefined, _options, command) => {
       const { getResource } = await import('./commands/get.ts');
       await getResource(kind, name, globals(command));
     });
-  verb(funkctl, 'endpoints', 'endpoints that the nodes publish')
-    .argument('[filter]', 'part of the endpoint name')
-    .option('--filter <text>', 'part of the endpoint name')
+  verb(funkctl, 'endpoints', 'list the endpoints that the nodes publish')
+    .argument('[filter]', 'only endpoints whose name contains this text')
+    .option('--filter <text>', 'only endpoints whose name contains this text')
     .option('--service <name>', 'only nodes of this service')
     .option('--show-inactive', 'also list nodes that are not alive', false)
     .addOption(
@@ -107,19 +120,19 @@ function addReadingVerbs(funkctl: Command): void {
       await showEndpoints({ ...globals(command), ...given, filter: positional ?? given.filter ?? '' });
     });
   addShardVerbs(funkctl);
-  verb(funkctl, 'top', 'whether all is well, what to do if not, and who owns the shards; goes on until q').action(
+  verb(funkctl, 'top', 'show cluster health, suggested fixes and shard owners live; press q to quit').action(
     async (_options, command) => {
       const { showTop } = await import('./commands/top.ts');
       await showTop(globals(command));
     },
   );
-  verb(funkctl, 'watch', 'print changes of the cluster as they happen, until Ctrl-C')
+  verb(funkctl, 'watch', 'print cluster changes as they happen, until Ctrl-C')
     .option('--full', 'with --json: include the owner of every shard')
     .action(async ({ full }: { full?: boolean }, command) => {
       const { watchNode } = await import('./commands/watch.ts');
       await watchNode({ ...globals(command), full: full === true });
     });
-  verb(funkctl, 'backup', 'save the replicated state of the cluster (shard map, keys and values, settings) to a file')
+  verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
     .argument('<file>', 'file to create; it must not exist')
     .action(async (file: string, _options, command) => {
       const { takeBackup } = await import('./commands/backup.ts');
@@ -129,6 +142,11 @@ function addReadingVerbs(funkctl: Command): void {
     const { diagnose } = await import('./commands/diag.ts');
     await diagnose(globals(command));
   });
+}
+
+async function listNodes(_options: unknown, command: Command): Promise<void> {
+  const { showNodes } = await import('./commands/nodes.ts');
+  await showNodes(globals(command));
 }
 
 function addShardVerbs(funkctl: Command): void {
@@ -141,14 +159,14 @@ function addShardVerbs(funkctl: Command): void {
   const shards = verb(
     funkctl,
     'shards',
-    'number of shards of each node; subcommands explain and change the distribution',
+    'show the number of shards per node; the subcommands explain and change their placement',
   );
   shards.action(async (_options, command) => {
     const { showShards } = await import('./commands/shards.ts');
     await showShards(globals(command));
   });
-  verb(shards, 'show', 'owner and standbys of one shard')
-    .argument('<shard>', 'shard number, from 0')
+  verb(shards, 'show', 'show the owner and standbys of a shard')
+    .argument('<shard>', 'shard number, starting at 0')
     .option('--of <count>', 'during a resize: the shard count that the number refers to')
     .action(async (shard: string, { of }: { of?: string }, command) => {
       const [{ showShard }, { parseCount }] = await Promise.all([
@@ -158,7 +176,7 @@ function addShardVerbs(funkctl: Command): void {
       const count = of === undefined ? undefined : parseCount(of, '--of');
       await showShard(parseCount(shard, 'the shard (of a key: funkctl owner KEY)'), count, globals(command));
     });
-  withSettings(verb(shards, 'plan', 'dry run: which shards would move, where and why'), 'with-')
+  withSettings(verb(shards, 'plan', 'show which shards would move, where and why, without changing anything'), 'with-')
     .option('--without <node>', 'assume that this node has failed; repeatable', gathered, [])
     .option('--with <node>', 'assume that this node has joined; repeatable', gathered, [])
     .action(async (flags: PlanFlags, command) => {
@@ -168,29 +186,29 @@ function addShardVerbs(funkctl: Command): void {
       ]);
       await planShards({ without: flags.without, joined: flags.with, change: plannedChange(flags) }, globals(command));
     });
-  verb(shards, 'settings', 'show the settings of the shard distribution').action(async (_options, command) => {
+  verb(shards, 'settings', 'show the shard placement settings').action(async (_options, command) => {
     const { showSettings } = await import('./commands/shards-configure.ts');
     await showSettings(globals(command));
   });
-  withSettings(verb(shards, 'set', 'change settings of the shard distribution; shards move at once'), '')
-    .option('--worker-quarantine <duration>', 'how long a worker id stays unused before another process may get it')
+  withSettings(verb(shards, 'set', 'change shard placement settings; shards move immediately'), '')
+    .option('--worker-quarantine <duration>', 'how long a worker ID stays unused before it can be reassigned')
     .action(async (flags: SetFlags, command) => {
       await configure(command, async () => (await import('./commands/shard-changes.ts')).setChange(flags));
     });
-  verb(shards, 'unset', 'reset settings of the shard distribution to their defaults')
-    .option('--replicas', 'no standbys')
-    .option('--move-cap', 'no limit of moves per shard map')
-    .option('--worker-quarantine', 'default time')
-    .option('--weight <node>', 'use the weight of the node from its --shard-weight; repeatable', gathered, [])
-    .option('--cost <shards>', 'these shards cost 1; repeatable', gathered, [])
-    .option('--pin <shards>', 'these shards may be on any node; repeatable', gathered, [])
-    .option('--avoid <shards=node>', 'these shards may be on the node again; repeatable', gathered, [])
-    .option('--exclude <node>', 'the node gets shards again; repeatable', gathered, [])
+  verb(shards, 'unset', 'reset shard placement settings to their defaults')
+    .option('--replicas', 'keep no standbys')
+    .option('--move-cap', 'remove the limit on moves per shard map')
+    .option('--worker-quarantine', 'use the default quarantine')
+    .option('--weight <node>', "use the node's own --shard-weight; repeatable", gathered, [])
+    .option('--cost <shards>', 'reset the cost of these shards to 1; repeatable', gathered, [])
+    .option('--pin <shards>', 'unpin these shards; repeatable', gathered, [])
+    .option('--avoid <shards=node>', 'allow these shards on the node again; repeatable', gathered, [])
+    .option('--exclude <node>', 'assign shards to the node again; repeatable', gathered, [])
     .action(async (flags: UnsetFlags, command) => {
       await configure(command, async () => (await import('./commands/shard-changes.ts')).unsetChange(flags));
     });
-  verb(shards, 'resize', 'change the number of shards in two steps: begin, then --done or --abort')
-    .argument('[count]', 'new number of shards; until --done, the old and the new shards both have owners')
+  verb(shards, 'resize', 'change the number of shards in two steps: start with a count, then use --done or --abort')
+    .argument('[count]', 'new number of shards; both the old and the new shards have owners until --done')
     .option('--done', 'finish: remove the old shards')
     .option('--abort', 'cancel: remove the new shards')
     .action(async (count: string | undefined, flags: ResizeFlags, command) => {
@@ -206,9 +224,17 @@ async function configure(command: Command, changeOf: () => Promise<ShardSettings
 /** Settings that `set` changes and `plan` tries out. */
 function withSettings(command: Command, prefix: string): Command {
   return command
-    .option(`--${prefix}replicas <n>`, 'number of standbys of each shard, in different zones if possible')
-    .option(`--${prefix}move-cap <n>`, 'most shards that one shard map takes away from live owners; 0: no limit')
-    .option(`--${prefix}weight <node=number>`, 'share of the shards relative to other nodes; repeatable', gathered, [])
+    .option(`--${prefix}replicas <n>`, 'number of standbys per shard, in different zones if possible')
+    .option(
+      `--${prefix}move-cap <n>`,
+      'maximum number of shards that one shard map moves from live owners; 0 means no limit',
+    )
+    .option(
+      `--${prefix}weight <node=number>`,
+      "the node's share of the shards, relative to other nodes; repeatable",
+      gathered,
+      [],
+    )
     .option(
       `--${prefix}cost <shards=number>`,
       'load of these shards (7 or 0-99) relative to others; repeatable',
@@ -218,11 +244,11 @@ function withSettings(command: Command, prefix: string): Command {
     .option(`--${prefix}pin <shards=node>`, 'keep these shards on the node; repeatable', gathered, [])
     .option(
       `--${prefix}avoid <shards=node>`,
-      'keep these shards and their standbys off the node, or off nodes by a tag: 0-99=disk!=ssd; repeatable',
+      'keep these shards and their standbys off a node, or off nodes that match a tag, as in 0-99=disk!=ssd; repeatable',
       gathered,
       [],
     )
-    .option(`--${prefix}exclude <node>`, 'give the node no shards; repeatable', gathered, []);
+    .option(`--${prefix}exclude <node>`, 'assign no shards to the node; repeatable', gathered, []);
 }
 
 interface MemberFlags {
@@ -240,12 +266,15 @@ interface EndpointFlags {
 }
 
 function addSteeringVerbs(funkctl: Command): void {
-  const node = verb(funkctl, 'node', 'make nodes voters, or remove them from the cluster');
-  identified(verb(node, 'add', 'make a node a voter')).action(async (positional, { id }: { id?: string }, command) => {
-    const { addNode } = await import('./commands/node-add.ts');
-    await addNode(idOf(command, positional ?? id), globals(command));
-  });
-  identified(verb(node, 'rm', 'remove a node from the cluster, also one that is dead'))
+  const node = verb(funkctl, 'node', 'list nodes, add a voter or remove a node');
+  verb(node, 'list', LIST_NODES).alias('ls').action(listNodes);
+  identified(verb(node, 'add', 'promote a node to voter')).action(
+    async (positional, { id }: { id?: string }, command) => {
+      const { addNode } = await import('./commands/node-add.ts');
+      await addNode(idOf(command, positional ?? id), globals(command));
+    },
+  );
+  identified(verb(node, 'rm', 'remove a node from the cluster, even if it is down'))
     .alias('remove')
     .action(async (positional, { id }: { id?: string }, command) => {
       const { removeNode } = await import('./commands/node-rm.ts');
@@ -257,8 +286,8 @@ function addSteeringVerbs(funkctl: Command): void {
       await stepDown(globals(command));
     },
   );
-  verb(funkctl, 'drain', 'move all shards off a node; it gets none until undrain, or its next start')
-    .argument('[id]', 'node id; default: the node that funkctl talks to')
+  verb(funkctl, 'drain', 'move all shards off a node; it gets none until it is undrained or restarted')
+    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .option('--cancel', 'the same as undrain')
     .action(async (id: string | undefined, { cancel }: { cancel?: boolean }, command) => {
       const { drainNode, undrainNode } = await import('./commands/drain.ts');
@@ -266,13 +295,13 @@ function addSteeringVerbs(funkctl: Command): void {
       else await drainNode(id, globals(command, DRAIN_TIMEOUT_MS));
     });
   verb(funkctl, 'undrain', 'let a drained node own shards again')
-    .argument('[id]', 'node id; default: the node that funkctl talks to')
+    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
       const { undrainNode } = await import('./commands/drain.ts');
       await undrainNode(id, globals(command));
     });
   addPermitVerbs(funkctl);
-  verb(funkctl, 'join', 'make a node join these gossip addresses')
+  verb(funkctl, 'join', 'make a node join the members at these gossip addresses')
     .addArgument(new Argument('<addresses...>', 'host:port; the default port is 7946'))
     .action(async (addresses: string[], _options, command) => {
       const { joinAddresses } = await import('./commands/join.ts');
@@ -281,12 +310,12 @@ function addSteeringVerbs(funkctl: Command): void {
 }
 
 function addKeyVerbs(funkctl: Command): void {
-  const keys = verb(funkctl, 'keys', 'encryption keys of gossip, on all members at once');
+  const keys = verb(funkctl, 'keys', 'manage the gossip encryption keys of all members');
   for (const [operation, description] of [
-    ['list', 'list the keys, and on how many members each is installed'],
-    ['install', 'install a key on all members, to decrypt with'],
-    ['use', 'make an installed key the primary one, to encrypt with'],
-    ['remove', 'remove a key that is not the primary one'],
+    ['list', 'list the keys and the number of members that have each'],
+    ['install', 'install a key on all members, so that they can decrypt with it'],
+    ['use', 'make an installed key the primary key, which is used for encryption'],
+    ['remove', 'remove a key other than the primary key'],
   ] as const) {
     const one = verb(keys, operation, description);
     if (operation !== 'list') one.argument('<key>', 'key in base64');
@@ -296,72 +325,34 @@ function addKeyVerbs(funkctl: Command): void {
       await manageKeys(operation, command.args[0], globals(command, KEYS_TIMEOUT_MS));
     });
   }
-  verb(funkctl, 'keygen', 'print a new random key for gossip').action(async (_options, command: Command) => {
+  verb(funkctl, 'keygen', 'generate a random gossip encryption key').action(async (_options, command: Command) => {
     const { printNewKey } = await import('./commands/keygen.ts');
     printNewKey(globals(command).json);
   });
-}
-
-function addKvVerbs(funkctl: Command): void {
-  const kv = verb(funkctl, 'kv', 'read and write the key-value store of the cluster');
-  verb(kv, 'get', 'print the value of a key')
-    .argument('<key>')
-    .option('--prefix', 'all keys with this prefix, one per line')
-    .option('--keys-only', 'print no values')
-    .option('--limit <n>', 'print at most this many', parseCount)
-    .option('--stale', 'read the local state of the node, which may be old; works without a leader')
-    .action(async (key: string, flags: GetFlags, command) => {
-      const { getKeys } = await import('./commands/kv.ts');
-      await getKeys(key, flags, globals(command));
-    });
-  verb(kv, 'put', 'write a key')
-    .argument('<key>')
-    .argument('<value>', 'text, or - to read stdin')
-    .action(async (key: string, value: string, _flags, command) => {
-      const { putKey } = await import('./commands/kv.ts');
-      await putKey(key, value, globals(command));
-    });
-  verb(kv, 'del', 'delete a key')
-    .argument('<key>')
-    .option('--prefix', 'all keys with this prefix')
-    .action(async (key: string, flags: GetFlags, command) => {
-      const { deleteKeys } = await import('./commands/kv.ts');
-      await deleteKeys(key, flags, globals(command));
-    });
-  verb(kv, 'cas', 'compare and set: write a key only if it is as expected; exit code 1: not written, 4: unknown')
-    .argument('<key>')
-    .argument('<value>', 'text, or - to read stdin')
-    .option('--expect <value>', 'the key has this value')
-    .option('--expect-revision <n>', 'the key was last changed in this revision', parseCount)
-    .option('--expect-absent', 'the key does not exist')
-    .action(async (key: string, value: string, flags: CasFlags, command) => {
-      const { compareAndSet } = await import('./commands/kv.ts');
-      await compareAndSet(key, value, flags, globals(command));
-    });
 }
 
 function addPermitVerbs(funkctl: Command): void {
   const permit = verb(
     funkctl,
     'restart-permit',
-    'permission to restart a node: one at a time, and only while the cluster is healthy',
+    'coordinate restarts: one node at a time, and only while the cluster is healthy',
   );
-  verb(permit, 'acquire', 'get the permit; it ends when the node is back, by release, or after --lease')
-    .option('--holder <name>', 'name of the holder (the node id)')
-    .option('--node <id>', 'node to restart (the node that funkctl talks to)')
-    .addOption(new Option('--lease <duration>', 'longest time that it is held (5m)').argParser(parseTimeout))
+  verb(permit, 'acquire', 'acquire the permit; it is held until the node is back, it is released, or --lease expires')
+    .option('--holder <name>', 'name of the holder (default: the node ID)')
+    .option('--node <id>', 'node to restart (default: the node that funkctl is connected to)')
     .addOption(
-      new Option('--wait [duration]', 'wait until it is granted, this long at most (10m)')
-        .preset('10m')
-        .argParser(parseTimeout),
+      new Option('--lease <duration>', 'maximum time to hold the permit (default: 5m)').argParser(parseTimeout),
+    )
+    .addOption(
+      new Option('--wait [duration]', 'wait up to this long for the permit').preset('10m').argParser(parseTimeout),
     )
     .action(async ({ lease, wait, ...names }: PermitVerbFlags, command) => {
       const { takePermit } = await import('./commands/restart-permit.ts');
       const times = { ...(lease !== undefined && { leaseMs: lease }), ...(wait !== undefined && { waitMs: wait }) };
       await takePermit({ ...names, ...times }, globals(command));
     });
-  verb(permit, 'release', 'give the permit back')
-    .option('--holder <name>', 'name of the holder (the id of the node that funkctl talks to)')
+  verb(permit, 'release', 'release the permit')
+    .option('--holder <name>', 'name of the holder (default: the ID of the node that funkctl is connected to)')
     .action(async ({ holder }: PermitVerbFlags, command) => {
       const { givePermit } = await import('./commands/restart-permit.ts');
       await givePermit(holder, globals(command));
@@ -389,14 +380,14 @@ function addGossipVerbs(funkctl: Command): void {
     .argument('[payload]', 'text to send with it', '')
     .option('--node <name>', 'only this member; repeatable', gathered, [])
     .option('--tag <tag=regex>', 'only members whose tag matches; repeatable', gathered, [])
-    .option('--no-ack', 'do not ask for acknowledgements')
+    .option('--no-ack', 'do not request acknowledgements')
     .addOption(
       new Option('--relay-factor <n>', 'also send responses through this many other members: 0 to 5').default('0'),
     )
     .addOption(
       new Option(
         '--wait <duration>',
-        'how long to wait for responses; default: depends on the size of the cluster',
+        'how long to wait for responses; the default depends on the cluster size',
       ).argParser(parseTimeout),
     )
     .action(async (name: string, payload: string, flags: QueryFlags, command) => {
@@ -415,13 +406,13 @@ function addGossipVerbs(funkctl: Command): void {
 function addMeasuringVerbs(funkctl: Command): void {
   verb(funkctl, 'rtt', 'estimate the round-trip time between two members from their network coordinates')
     .argument('<from>', 'member name')
-    .argument('[to]', 'member name; default: the node that funkctl talks to')
+    .argument('[to]', 'member name; default: the node that funkctl is connected to')
     .action(async (from: string, to: string | undefined, _options, command) => {
       const { showRoundTrip } = await import('./commands/rtt.ts');
       await showRoundTrip(from, to, globals(command));
     });
-  verb(funkctl, 'reachability', 'check that all members that gossip lists as alive answer')
-    .option('--verbose', 'print each answer', false)
+  verb(funkctl, 'reachability', 'check that every member that gossip lists as alive responds')
+    .option('--verbose', 'print each response', false)
     .action(async ({ verbose }: { verbose: boolean }, command) => {
       const { testReachability } = await import('./commands/reachability.ts');
       await testReachability({ ...globals(command), verbose });
@@ -434,19 +425,6 @@ interface QueryFlags {
   readonly ack: boolean;
   readonly relayFactor: string;
   readonly wait?: number;
-}
-
-/** From package.json, which is one folder further up for built files. */
-function version(): string {
-  for (const up of ['../../package.json', '../../../package.json']) {
-    try {
-      const found: unknown = JSON.parse(readFileSync(new URL(up, import.meta.url), 'utf8'));
-      if (typeof found === 'object' && found !== null && 'version' in found) return String(found.version);
-    } catch {
-      // It is at the other place.
-    }
-  }
-  return 'unknown';
 }
 
 async function main(): Promise<void> {
@@ -472,7 +450,7 @@ async function run(): Promise<number> {
     }
     const text = error instanceof Error ? error.message : String(error);
     // A command that has said all sets only the exit code.
-    if (text !== '') process.stderr.write(`funkctl: ${text}\n`);
+    if (text !== '') printNotice(`funkctl: ${text}`);
     return exitCodeOf(error);
   }
 }

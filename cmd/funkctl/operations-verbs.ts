@@ -5,8 +5,6 @@ import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { gathered, globals, verb } from './verbs.ts';
 
-const DAY_MS = 86_400_000;
-
 interface EventFlags {
   readonly since?: number;
   readonly kind: readonly string[];
@@ -20,37 +18,37 @@ interface PauseFlags {
 }
 
 export function addOperationsVerbs(funkctl: Command): void {
-  verb(funkctl, 'reload', 'make a node read its settings, keys and certificates again, and say what has changed')
-    .argument('[id]', 'node id; default: the node that funkctl talks to')
+  verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
+    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
       const { reloadNode } = await import('./commands/reload.ts');
       await reloadNode(id, globals(command));
     });
-  verb(funkctl, 'pause', 'pause voluntary moves of shards and votes; without options: list the pauses')
-    .option('--reason <text>', 'why, for others who wonder')
-    .option('--for <duration>', 'when it ends by itself, such as 2h', parseTimeout)
-    .option('--holder <name>', 'who holds it; default: your user name')
+  verb(funkctl, 'pause', 'pause voluntary moves of shards and votes; without options, list the active pauses')
+    .option('--reason <text>', 'reason for the pause, shown to other operators')
+    .option('--for <duration>', 'how long until the pause expires, such as 2h', parseTimeout)
+    .option('--holder <name>', 'holder of the pause; default: your user name')
     .action(async ({ for: forMs, ...flags }: PauseFlags, command) => {
       const { pauseMoves } = await import('./commands/pause.ts');
       await pauseMoves({ ...flags, ...(forMs !== undefined && { forMs }) }, globals(command));
     });
-  verb(funkctl, 'resume', 'end a pause; moves go on when the last one has ended')
-    .option('--holder <name>', 'whose pause; default: your user name')
-    .option('--all', 'the pauses of all holders', false)
+  verb(funkctl, 'resume', 'end a pause; moves continue when no pause is left')
+    .option('--holder <name>', 'holder of the pause; default: your user name')
+    .option('--all', 'end the pauses of all holders', false)
     .action(async (flags: { readonly holder?: string; readonly all: boolean }, command) => {
       const { resumeMoves } = await import('./commands/pause.ts');
       await resumeMoves(flags, globals(command));
     });
   addCheckVerb(funkctl);
-  verb(funkctl, 'events', 'what has happened: deaths, elections, moves of shards and why, commands, refusals')
-    .option('--since <duration>', 'how far back, such as 30m or 24h; default: all that is kept', parseTimeout)
+  verb(funkctl, 'events', 'list past failures, elections, shard moves and their causes, commands and denied requests')
+    .option('--since <duration>', 'how far back to go, such as 30m or 24h; default: all retained events', parseTimeout)
     .option(
       '--kind <kind>',
-      'only member, leader, map, command, refusal, voters, node or warning; repeatable',
+      'only events of this kind: member, leader, map, command, refusal, voters, node or warning; repeatable',
       gathered,
       [],
     )
-    .option('--limit <n>', 'the newest of them (1000)', parseCount)
+    .option('--limit <n>', 'show at most this many of the newest events (default: 1000)', parseCount)
     .action(async ({ since, kind, limit }: EventFlags, command) => {
       const { showEvents } = await import('./commands/events.ts');
       const question = { ...(since !== undefined && { sinceMs: since }), ...(limit !== undefined && { limit }) };
@@ -71,7 +69,7 @@ interface CheckFlags {
 function limitsOption(flags: string, description: string, fallback: string, parse: (text: string) => number): Option {
   const read = (text: string): Limits => {
     const [warning = '', critical = warning, ...rest] = text.split(':');
-    if (rest.length > 0) throw new InvalidArgumentError(`Give two values, such as ${fallback}.`);
+    if (rest.length > 0) throw new InvalidArgumentError(`Expected warning:critical, such as ${fallback}.`);
     return { warning: parse(warning), critical: parse(critical) };
   };
   const usual = read(fallback);
@@ -79,27 +77,27 @@ function limitsOption(flags: string, description: string, fallback: string, pars
     const { warning, critical } = read(text);
     const isFalling = usual.warning > usual.critical;
     if (isFalling ? warning < critical : warning > critical)
-      throw new InvalidArgumentError(`The first value is for warnings, the second for what is critical: ${fallback}.`);
+      throw new InvalidArgumentError(`The warning threshold must come before the critical one, as in ${fallback}.`);
     return { warning, critical };
   });
 }
 
 function parseShards(text: string): number {
   const count = parseCount(text);
-  if (count === 0) throw new InvalidArgumentError('Give 1 or more.');
+  if (count === 0) throw new InvalidArgumentError('Expected 1 or more.');
   return count;
 }
 
-function daysOrTime(text: string): number {
-  const days = /^(\d+)d$/.exec(text);
-  return days === null ? parseTimeout(text) : Number(days[1]) * DAY_MS;
+/** `0d` disables the threshold until the certificate has expired. */
+function parseValidity(text: string): number {
+  return /^0+d$/.test(text) ? 0 : parseTimeout(text);
 }
 
 function addCheckVerb(funkctl: Command): void {
   const check = verb(
     funkctl,
     'check',
-    'look whether all is well in the whole cluster, for monitoring: exit code 0, 1, 2, 3',
+    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). In the performance data, "voters" is the number of voters that can still fail, and "shards", "nodes", "disk" and "applications" count problems',
   );
   // Monitoring takes 2 for a critical state: wrong options are "unknown".
   check.exitOverride((error) => {
@@ -108,13 +106,27 @@ function addCheckVerb(funkctl: Command): void {
   check
     .addOption(new Option('--format <format>', 'output format').choices(['text', 'json', 'prometheus']).default('text'))
     .addOption(
-      limitsOption('--spare-voters <warn:crit>', 'when fewer voters than this may still be lost', '1:0', parseCount),
+      limitsOption('--spare-voters <warn:crit>', 'alert when fewer voters than this can still fail', '1:0', parseCount),
     )
-    .addOption(limitsOption('--unserved <warn:crit>', 'when so many shards are served by nobody', '1:1', parseShards))
-    .addOption(limitsOption('--clock <warn:crit>', 'when clocks of two nodes differ by this', '500ms:5s', parseTimeout))
-    .addOption(limitsOption('--loop-delay <warn:crit>', 'when timers of a node are so late', '100ms:1s', parseTimeout))
+    .addOption(limitsOption('--unserved <warn:crit>', 'alert when this many shards are not served', '1:1', parseShards))
     .addOption(
-      limitsOption('--certificate <warn:crit>', 'when the certificate of a node ends so soon', '20d:7d', daysOrTime),
+      limitsOption('--clock <warn:crit>', "alert when two nodes' clocks differ by this much", '500ms:5s', parseTimeout),
+    )
+    .addOption(
+      limitsOption(
+        '--loop-delay <warn:crit>',
+        "alert when a node's event loop is delayed by this much",
+        '100ms:1s',
+        parseTimeout,
+      ),
+    )
+    .addOption(
+      limitsOption(
+        '--certificate <warn:crit>',
+        "alert when a node's certificate expires within this time",
+        '20d:7d',
+        parseValidity,
+      ),
     )
     .action(async ({ format, ...thresholds }: CheckFlags, command) => {
       const options = globals(command);

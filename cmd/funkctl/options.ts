@@ -1,7 +1,7 @@
 /** Options of all commands, and parsers for values of options. */
 import { InvalidArgumentError } from 'commander';
 import type { ManagementRight } from '../../src/model/access.ts';
-import { parseDurationMs } from './durations.ts';
+import { parseDuration, SECOND_MS } from '../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
 export interface GlobalOptions {
@@ -22,7 +22,7 @@ export interface GlobalOptions {
 /** Splits `name:password`. */
 export function loginOf(text: string): { readonly user: string; readonly password: string } {
   const colon = text.indexOf(':');
-  if (colon <= 0) throw new InvalidArgumentError('It takes name:password.');
+  if (colon <= 0) throw new InvalidArgumentError('Expected name:password.');
   return { user: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
@@ -42,7 +42,7 @@ export function tagFilter(text: string): [tag: string, expression: string] {
 export function parseSwitch(text: string): boolean {
   if (/^(?:true|1|yes|on)$/i.test(text)) return true;
   if (/^(?:false|0|no|off)$/i.test(text)) return false;
-  throw new InvalidArgumentError('Give true or false.');
+  throw new InvalidArgumentError('Expected true or false.');
 }
 
 /** `--zeroconf` may stand alone: what follows is its value only if it is a truth value. */
@@ -58,19 +58,29 @@ export function withPlainSwitches(args: readonly string[]): string[] {
 export function parseCount(text: string): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(value)) return value;
-  throw new InvalidArgumentError('Give a whole number.');
+  throw new InvalidArgumentError('Expected a whole number.');
 }
 
 export function parseTimeout(text: string): number {
-  const ms = parseDurationMs(text);
-  if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Give a duration such as 500ms, 10s or 2m.');
+  const ms = parseDuration(text, SECOND_MS);
+  if (ms === undefined || ms <= 0)
+    throw new InvalidArgumentError('Expected a duration such as 500ms, 10s, 1h30m or 7d.');
   return ms;
 }
 
-const RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+/** The longest delay of a Node.js timer, a little under 25 days. */
+const TIMER_MS_MAX = 0x7fff_ffff;
 
-export function parseRight(text: string): ManagementRight {
-  const right = RIGHTS.find((one) => one === text);
-  if (right === undefined) throw new InvalidArgumentError(`Give one of ${RIGHTS.join(', ')}.`);
-  return right;
+export function parseRequestTimeout(text: string): number {
+  const ms = parseTimeout(text);
+  if (ms > TIMER_MS_MAX) throw new InvalidArgumentError('The timeout is too long; use 24d or less.');
+  return ms;
+}
+
+const PERMISSIONS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
+
+export function parsePermission(text: string): ManagementRight {
+  const permission = PERMISSIONS.find((one) => one === text);
+  if (permission === undefined) throw new InvalidArgumentError(`Expected one of ${PERMISSIONS.join(', ')}.`);
+  return permission;
 }

@@ -1,23 +1,27 @@
-/** Prints results to stdout, as tables or JSON. */
+/** Prints results to stdout, as lines, tables or JSON. Control characters are escaped in all of them. */
 import Table from 'cli-table3';
+import { printable } from '../../src/model/printed-text.ts';
+import { colors } from './colors.ts';
 
-/** `line`: for JSON Lines. */
-export function printJson(value: unknown, style: 'pretty' | 'line' = 'pretty'): void {
-  process.stdout.write(`${style === 'pretty' ? JSON.stringify(value, null, 2) : JSON.stringify(value)}\n`);
-}
+export { printJson, printLine, printNotice } from '../terminal.ts';
+export { printable };
 
-export function printLine(text: string): void {
-  process.stdout.write(`${text}\n`);
+/** The text of a table cell, which may have a colour. */
+export type Cell = string | { readonly text: string; readonly color: 'red' | 'yellow' };
+
+/** Prints one line, indented by a tab. */
+export function printIndented(text: string): void {
+  process.stdout.write(`\t${printable(text)}\n`);
 }
 
 /** Aligned columns, without borders and trailing blanks. */
-export function printTable(rows: readonly (readonly string[])[]): void {
+export function printTable(rows: readonly (readonly Cell[])[]): void {
   process.stdout.write(tableText(rows));
 }
 
-export function tableText(rows: readonly (readonly string[])[]): string {
+export function tableText(rows: readonly (readonly Cell[])[]): string {
   const table = new Table({ chars: NO_LINES, style: { 'padding-left': 0, 'padding-right': 0, head: [], border: [] } });
-  table.push(...rows.map((row) => [...row]));
+  table.push(...rows.map((row) => row.map(formatCell)));
   return table
     .toString()
     .split('\n')
@@ -30,12 +34,9 @@ export function printPairs(pairs: readonly (readonly [string, string])[]): void 
   printTable(pairs.map(([name, value]) => [`${name}:`, ` ${value}`]));
 }
 
-/** Escapes control characters: names and tags come from other machines, and could move the cursor or hide lines. */
-export function printable(text: string): string {
-  return text.replace(CONTROL, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
+function formatCell(cell: Cell): string {
+  return typeof cell === 'string' ? printable(cell) : colors[cell.color](printable(cell.text));
 }
-
-const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 
 const EDGES = [
   'top',

@@ -1,7 +1,7 @@
 /** Tokens and passwords, typed or from a pipe: never as an argument, which others see in the list of processes. */
 import { createInterface } from 'node:readline/promises';
-import { text } from 'node:stream/consumers';
 import { Writable } from 'node:stream';
+import { readUserStream, SECRET_BYTES_MAX } from '../../src/io/user-file.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
 /** What is typed does not appear on the screen. */
@@ -17,14 +17,19 @@ export async function askedFor(label: string): Promise<string> {
   }
 }
 
+/** Returns all of standard input, which may be a file that an editor or PowerShell wrote. */
+export async function readSecretInput(): Promise<string> {
+  const text = await readUserStream(process.stdin, SECRET_BYTES_MAX);
+  if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `standard input ${text.problem}`);
+  return text;
+}
+
 /** Typed twice, or the first line of stdin. */
 export async function newPassword(user: string): Promise<string> {
   const isTyped = process.stdin.isTTY;
-  const password = isTyped
-    ? await askedFor(`Password of ${user}`)
-    : ((await text(process.stdin)).split(/\r?\n/)[0] ?? '');
-  if (password === '') throw new ExitError(EXIT_USAGE, 'the password is empty: nothing has changed');
+  const password = isTyped ? await askedFor(`Password of ${user}`) : ((await readSecretInput()).split('\n')[0] ?? '');
+  if (password === '') throw new ExitError(EXIT_USAGE, 'the password is empty; nothing was changed');
   if (isTyped && (await askedFor('Again')) !== password)
-    throw new ExitError(EXIT_USAGE, 'the two are not the same: nothing has changed');
+    throw new ExitError(EXIT_USAGE, 'the passwords do not match; nothing was changed');
   return password;
 }

@@ -1,5 +1,4 @@
 /** Connects to a node with the credential that fits: that of the options, else the one that `funkctl login` or the first node of the cluster has stored. */
-import { readFileSync } from 'node:fs';
 import {
   CallRefusedError,
   type ClusterCredentials,
@@ -16,11 +15,13 @@ import {
   type StoredCredential,
   writeCredential,
 } from '../../src/io/tls/credential-file.ts';
+import { PEM_BYTES_MAX, readUserFile } from '../../src/io/user-file.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { durationText } from './durations.ts';
+import { formatDuration } from '../../src/model/text/durations.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from './exit-codes.ts';
 import type { GlobalOptions, TlsFiles } from './options.ts';
-import { printable } from './output.ts';
+import { printable, printNotice } from './output.ts';
+import { shellWord } from '../../src/model/printed-text.ts';
 
 type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
@@ -28,7 +29,7 @@ const LOOK_MS = 3_000;
 const RENEWAL_MS = 2_000;
 /** A certificate that should have been renewed long ago. */
 const WARN_MS: number = 14 * 24 * 3_600_000;
-const WAY_BACK = 'if nobody has one, run "funknode recover admin DATA_DIR" where a voter has its data';
+const WAY_BACK = 'if all credentials are lost, run "funknode recover admin DATA_DIR" on a voter\'s host';
 
 /** The node is of a secured cluster, and nothing here opens it, or it is silent. Whoever else answers is not asked in its place. */
 export class NoCredentialError extends ExitError {
@@ -51,7 +52,7 @@ export async function connectAt(
   if (files !== undefined)
     return await connectManagement(at, { ...terms, credentials: { ...credentialsIn(files), ...asUser } });
   const { credentials, damaged } = readCredentials();
-  for (const problem of damaged) process.stderr.write(`funkctl: ${printable(problem)}\n`);
+  for (const problem of damaged) printNotice(`funkctl: ${printable(problem)}`);
   // Most clusters of people without credentials are not secured: they are asked at once.
   if (credentials.length === 0) {
     return await connectManagement(at, plain).catch(async (error: unknown) => {
@@ -94,32 +95,32 @@ function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[],
   const known = credentials.find(({ endpoints }) => endpoints.includes(address));
   if (known === undefined || at.host === '127.0.0.1' || at.host === '::1') return;
   if (silence !== undefined) {
-    const advice = `start the node, or give --endpoint with another one of cluster ${printable(known.clusterName)}`;
+    const advice = `start the node, or set --endpoint to another node of cluster ${printable(known.clusterName)}`;
     throw new NoCredentialError(`${silence}: ${advice}`, { exitCode: EXIT_UNREACHABLE });
   }
-  const what = `${address} does not answer by TLS, and ${known.path} says that it is of a secured cluster`;
-  throw new NoCredentialError(`${what}: nothing was sent. If it is of another cluster by now: funkctl logout`);
+  const what = `${address} does not respond over TLS, but ${known.path} lists it as a node of a secured cluster`;
+  throw new NoCredentialError(`${what}: nothing was sent. If it now belongs to another cluster, run "funkctl logout"`);
 }
 
 function noCredential(at: Endpoint, { hasOwnAuthority }: SecuredCluster, cause?: unknown): NoCredentialError {
   const address = formatEndpoint(at);
   const what = `${address} is a node of a secured cluster for which you have no credential`;
   const advice = hasOwnAuthority
-    ? 'give --ca-file, --cert-file and --key-file, with a certificate of the same authority as the nodes'
-    : `log in with "funkctl --endpoint ${address} login" and a token; who has a credential makes one for you with "funkctl token create NAME"; ${WAY_BACK}`;
+    ? "specify --ca-file, --cert-file and --key-file, with a certificate signed by the nodes' CA"
+    : `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"; ${WAY_BACK}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });
 }
 
 function endedCredential({ path, user }: StoredCredential, at: Endpoint): NoCredentialError {
-  const again = `log in again with "funkctl --endpoint ${formatEndpoint(at)} login" and a new token`;
-  const what = `the certificate of ${printable(user)} in ${path} has ended`;
-  return new NoCredentialError(`${what}: ${again} of who has a credential; ${WAY_BACK}`);
+  const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
+  const what = `the certificate of ${printable(user)} in ${path} has expired`;
+  return new NoCredentialError(`${what}: ${again} from an administrator; ${WAY_BACK}`);
 }
 
 function exchangedAuthority({ path, clusterName }: StoredCredential, at: Endpoint): NoCredentialError {
-  const what = `cluster ${printable(clusterName)} has exchanged its certificate authority, and your credential in ${path} is of the former one`;
-  const again = `log in again with "funkctl --endpoint ${formatEndpoint(at)} login" and a new token`;
-  return new NoCredentialError(`${what}: ${again} of who has a credential; ${WAY_BACK}`);
+  const what = `cluster ${printable(clusterName)} has rotated its CA, and your credential in ${path} was issued by the old one`;
+  const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
+  return new NoCredentialError(`${what}: ${again} from an administrator; ${WAY_BACK}`);
 }
 
 /** Who uses a credential now and then never has to log in again. */
@@ -137,14 +138,14 @@ async function renewed(
     const leftMs = endsAt - Date.now();
     if (leftMs > WARN_MS && !isExchanging && !(error instanceof CredentialFileError)) return;
     const why = error instanceof Error ? error.message : String(error);
-    const ends = isExchanging ? 'with the former authority of the cluster' : `in ${durationText(leftMs)}`;
-    process.stderr.write(`funkctl: your certificate ends ${ends}, and was not renewed: ${printable(why)}\n`);
+    const ends = isExchanging ? 'when the cluster drops its old CA' : `in ${formatDuration(leftMs)}`;
+    printNotice(`funkctl: your certificate expires ${ends} and could not be renewed: ${printable(why)}`);
   }
 }
 
 function credentialsIn({ caFile, certFile, keyFile }: TlsFiles): ClusterCredentials {
   if ((certFile === undefined) !== (keyFile === undefined))
-    throw new ExitError(EXIT_USAGE, '--cert-file and --key-file belong together');
+    throw new ExitError(EXIT_USAGE, '--cert-file and --key-file must be used together');
   return {
     authorities: [textIn('--ca-file', caFile)],
     domain: undefined,
@@ -154,10 +155,8 @@ function credentialsIn({ caFile, certFile, keyFile }: TlsFiles): ClusterCredenti
 }
 
 function textIn(option: string, path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new ExitError(EXIT_USAGE, `${option}: ${why}`, { cause: error });
-  }
+  const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX });
+  if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `${option}: ${path} ${text.problem}`);
+  if (!text.includes('-----BEGIN ')) throw new ExitError(EXIT_USAGE, `${option}: ${path} is not a PEM file`);
+  return text;
 }

@@ -1,22 +1,22 @@
 /** Declares the commands for credentials, tokens and rights. */
 import { type Command, Option } from 'commander';
 import type { ManagementRight } from '../../src/model/access.ts';
-import { parseCount, parseRight, parseTimeout } from './options.ts';
+import { parseCount, parseTimeout } from './options.ts';
 import { addUserVerbs } from './user-verbs.ts';
-import { gathered, globals, verb } from './verbs.ts';
+import { gathered, globals, verb, withPermission } from './verbs.ts';
 
 interface TokenVerbFlags {
   readonly nodeRole?: string;
-  readonly right?: ManagementRight;
+  readonly permission?: ManagementRight;
   readonly role: readonly string[];
   readonly for?: number;
   readonly once: boolean;
 }
 
 export function addSecurityVerbs(funkctl: Command): void {
-  verb(funkctl, 'login', 'get a credential for a secured cluster by a token; later commands find it by themselves')
+  verb(funkctl, 'login', 'exchange a token for a credential for a secured cluster; later commands use it automatically')
     .addOption(
-      new Option('--token <token>', 'the token, a file that holds it, or - for stdin; asked for unless given').env(
+      new Option('--token <token>', 'the token, a file that contains it, or - for stdin; prompted for if omitted').env(
         'FUNKCTL_TOKEN',
       ),
     )
@@ -28,14 +28,14 @@ export function addSecurityVerbs(funkctl: Command): void {
     const { logout } = await import('./commands/login.ts');
     logout(globals(command));
   });
-  verb(funkctl, 'whoami', 'whom the cluster takes you for, what you may do, and until when').action(
+  verb(funkctl, 'whoami', 'show your identity, your permissions and when your credential expires').action(
     async (_options, command) => {
       const { showCaller } = await import('./commands/whoami.ts');
       await showCaller(globals(command));
     },
   );
-  verb(funkctl, 'audit', 'the newest requests that a node has allowed or refused, and who made them')
-    .option('--limit <n>', 'how many (100)', parseCount)
+  verb(funkctl, 'audit', 'list the most recent requests that a node allowed or denied, and who made them')
+    .option('--limit <n>', 'number of requests to list (default: 100)', parseCount)
     .action(async ({ limit }: { limit?: number }, command) => {
       const { showAudit } = await import('./commands/audit.ts');
       await showAudit(limit, globals(command));
@@ -43,23 +43,29 @@ export function addSecurityVerbs(funkctl: Command): void {
   const certificate = verb(
     funkctl,
     'certificate',
-    'write your certificate into a folder for other programs: ca.crt, tls.crt, tls.key',
+    'export your certificate to a directory for other programs, as ca.crt, tls.crt and tls.key',
   )
-    .argument('<folder>')
+    .argument('<directory>')
     .action(async (folder: string, _options, command) => {
       const { writeCertificate } = await import('./commands/certificate.ts');
       await writeCertificate(folder, globals(command));
     });
-  verb(certificate, 'rotate-authority', 'give the cluster another certificate authority, while it runs')
-    .option('--drop-old', 'end what the former authority has signed: who has not renewed it must log in again', false)
-    .action(async ({ dropOld }: { dropOld: boolean }, command) => {
-      const { rotateAuthority } = await import('./commands/rotate-authority.ts');
-      await rotateAuthority(dropOld, globals(command));
-    });
+  // `rotate-authority` is the name in 0.2.0.
+  for (const name of ['rotate-ca', 'rotate-authority'])
+    verb(certificate, name, "replace the cluster's CA without downtime", { hidden: name !== 'rotate-ca' })
+      .option(
+        '--drop-old',
+        'stop trusting the old CA; users who have not renewed their credential must log in again',
+        false,
+      )
+      .action(async ({ dropOld }: { dropOld: boolean }, command) => {
+        const { rotateAuthority } = await import('./commands/rotate-ca.ts');
+        await rotateAuthority(dropOld, globals(command));
+      });
   verb(
     funkctl,
     'secure',
-    'when all nodes of a running cluster have a certificate: refuse everybody without a credential',
+    'finish securing a running cluster: once every node has a certificate, reject all callers without a credential',
   ).action(async (_options, command) => {
     const { finishSecuring } = await import('./commands/secure.ts');
     await finishSecuring(globals(command));
@@ -69,41 +75,41 @@ export function addSecurityVerbs(funkctl: Command): void {
 }
 
 function addTokenVerbs(funkctl: Command): void {
-  const token = verb(funkctl, 'token', 'tokens with which nodes join a secured cluster, and people log in');
-  verb(token, 'create', 'print a token: for nodes that join, or for a person or program that logs in')
-    .argument('[user]', 'who logs in; the user is made if there is none. Default: a token for nodes')
+  const token = verb(funkctl, 'token', 'manage the tokens with which nodes join a secured cluster and users log in');
+  const create = verb(token, 'create', 'create a token with which nodes join, or a person or program logs in');
+  withPermission(create, 'management permission of the user: read, operate (drain, step down, ...) or admin')
+    .argument('[user]', 'user to log in as, created if necessary; omit it for a node token')
     .addOption(
-      new Option('--node-role <role>', 'for nodes up to this role (voter)').choices([
+      new Option('--node-role <role>', 'for a node token: the highest role that it allows; voter if omitted').choices([
         'voter',
         'non-voter',
         'non-member',
       ]),
     )
-    .addOption(
-      new Option(
-        '--right <right>',
-        'what the user may do: read, operate (drain, step down, ...) or admin; for keys give --role',
-      ).argParser(parseRight),
+    .option(
+      '--role <name>',
+      'role that grants the user access to keys (see "funkctl role add"); repeatable',
+      gathered,
+      [],
     )
-    .option('--role <name>', 'of the user: a role with rights on keys (funkctl role add); repeatable', gathered, [])
-    .addOption(new Option('--for <duration>', 'how long it can be used (24h)').argParser(parseTimeout))
-    .option('--once', 'it can be used once', false)
+    .addOption(new Option('--for <duration>', 'how long the token is valid (default: 24h)').argParser(parseTimeout))
+    .option('--once', 'allow the token to be used only once', false)
     .action(async (user: string | undefined, { for: lastsMs, ...flags }: TokenVerbFlags, command) => {
       const { createToken } = await import('./commands/token.ts');
       const given = { ...flags, ...(user !== undefined && { user }), ...(lastsMs !== undefined && { lastsMs }) };
       await createToken(given, globals(command));
     });
-  verb(token, 'list', 'tokens that can still be used, without their secrets').action(async (_options, command) => {
+  verb(token, 'list', 'list the valid tokens, without their secrets').action(async (_options, command) => {
     const { listTokens } = await import('./commands/token.ts');
     await listTokens(globals(command));
   });
-  verb(token, 'revoke', 'end a token; who has a certificate by it keeps that')
-    .argument('<id>', 'its ID in the list, or the token itself')
+  verb(token, 'revoke', 'revoke a token; certificates that were issued for it stay valid')
+    .argument('<id>', 'ID from "funkctl token list", or the token itself')
     .action(async (id: string, _options, command) => {
       const { revokeToken } = await import('./commands/token.ts');
       await revokeToken(id, globals(command));
     });
-  verb(token, 'rotate', 'end all tokens, and print a new one for nodes').action(async (_options, command) => {
+  verb(token, 'rotate', 'revoke all tokens and create a new node token').action(async (_options, command) => {
     const { rotateTokens } = await import('./commands/token.ts');
     await rotateTokens(globals(command));
   });

@@ -12,7 +12,7 @@ import {
   spareVoters,
 } from '../../src/model/verdict.ts';
 import { colors } from './colors.ts';
-import { durationText } from './durations.ts';
+import { formatDuration } from '../../src/model/text/durations.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
@@ -51,7 +51,7 @@ export class TopState {
   take(change: WatchChange, at: number): void {
     this.#heardAt = at;
     const lines = this.#narrator.linesFor(change);
-    if (this.#isSynced) this.#happenings.push(...lines.map((line) => `${clockText(at)} ${line}`));
+    if (this.#isSynced) this.#happenings.push(...lines.map((line) => `${clockText(at)} ${printable(line)}`));
     this.#happenings.splice(0, this.#happenings.length - HAPPENINGS_MAX);
     switch (change.kind) {
       case 'status':
@@ -130,11 +130,11 @@ export class TopState {
   ): readonly string[] {
     const facts = this.facts(at);
     const status = this.#status;
-    if (facts === undefined || status === undefined) return [problem ?? 'Asking the cluster …'];
-    const age = durationText(at - this.#heardAt);
+    if (facts === undefined || status === undefined) return [printable(problem ?? 'Asking the cluster …')];
+    const age = formatDuration(at - this.#heardAt);
     const head = [
       `${colors.bold(printable(status.clusterName))}, as ${printable(facts.node)} sees it, ${clockText(at)}`,
-      ...(problem === undefined ? [] : [colors.red(`This picture is ${age} old: ${printable(problem)}`)]),
+      ...(problem === undefined ? [] : [colors.red(`This data is ${age} old: ${printable(problem)}`)]),
       '',
       ...findingLines(facts, columns),
       '',
@@ -157,7 +157,7 @@ export class TopState {
     const cells = members.slice(0, room).map(({ name, role, serfState, tags }) => {
       const shards = this.#shards.get(name) ?? 0;
       const state = serfState === '' ? 'unknown' : serfState;
-      return [printable(name), role, state, printable(tags[TAG_ZONE] ?? '-'), String(shards)];
+      return [name, role, state, tags[TAG_ZONE] ?? '-', String(shards)].map(printable);
     });
     const rows = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS'], ...cells];
     const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
@@ -177,7 +177,7 @@ export class TopState {
 
 function findingLines(facts: ClusterFacts, columns: number): readonly string[] {
   return findingsOf(facts).flatMap(({ severity, text, advice, forMs }) => {
-    const since = forMs === undefined ? '' : ` For ${durationText(forMs)}.`;
+    const since = forMs === undefined ? '' : ` For ${formatDuration(forMs)}.`;
     const words = `${printable(text)}${since}${advice === '' ? '' : ` ${printable(advice)}`}`;
     return wrapped(words, columns - 2).map((line, at) => (at === 0 ? `${MARKS[severity]}: ${line}` : `  ${line}`));
   });
@@ -190,10 +190,10 @@ function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): re
   const spare = spareVoters(facts);
   return [
     leader === '' ? 'no leader' : `leader ${printable(leader)}, term ${term}`,
-    `${voters} voters, ${spare < 0 ? 'no majority' : `${spare} may be lost`}`,
+    `${voters} voters, ${spare < 0 ? 'no majority' : `${spare} can fail`}`,
     `${alive} of ${members.length} members alive`,
-    `${shardCount} shards${isMoving ? ', some move' : ''}`,
-    ...(restartPermit === null ? [] : [`${printable(restartPermit.nodeId)} restarts`]),
+    `${shardCount} shards${isMoving ? ', some moving' : ''}`,
+    ...(restartPermit === null ? [] : [`${printable(restartPermit.nodeId)} is restarting`]),
   ];
 }
 

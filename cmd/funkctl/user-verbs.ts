@@ -1,38 +1,41 @@
 /** Declares the commands for users and roles. */
-import { Argument, type Command, Option } from 'commander';
+import { Argument, type Command } from 'commander';
 import type { UserFlags } from './commands/user.ts';
-import { parseRight } from './options.ts';
-import { gathered, globals, verb } from './verbs.ts';
+import { gathered, globals, verb, withPermission } from './verbs.ts';
 
 export function addUserVerbs(funkctl: Command): void {
-  const user = verb(funkctl, 'user', 'who may manage the cluster, and use its keys');
-  verb(user, 'list', 'users with their rights').action(async (_options, command) => {
+  const user = verb(funkctl, 'user', 'manage users and their permissions');
+  verb(user, 'list', 'list users and their permissions').action(async (_options, command) => {
     const { listUsers } = await import('./commands/user.ts');
     await listUsers(globals(command));
   });
-  withRights(verb(user, 'add', 'add a user; "funkctl token create" lets it in'))
-    .option('--password', 'ask for a password, or read it from stdin; for clients of etcd', false)
+  withGrantOptions(verb(user, 'add', 'add a user; use "funkctl token create" to let the user log in'))
+    .option('--password', 'prompt for a password, or read it from stdin; for etcd clients', false)
     .action(async (name: string, flags: UserFlags & { password: boolean }, command) => {
       const { addUser } = await import('./commands/user.ts');
       await addUser(name, flags, globals(command));
     });
-  verb(user, 'delete', 'delete a user: its tokens, certificates and open streams end at once')
+  verb(
+    user,
+    'delete',
+    'delete a user, which immediately invalidates their tokens and certificates and closes their streams',
+  )
     .argument('<user>')
     .action(async (name: string, _options, command) => {
       const { deleteUser } = await import('./commands/user.ts');
       await deleteUser(name, globals(command));
     });
   for (const [kind, text] of [
-    ['grant', 'give a user a right or role'],
-    ['revoke', 'take a right or role away from a user, at once'],
+    ['grant', 'grant a permission or role to a user'],
+    ['revoke', 'revoke a permission or role from a user, with immediate effect'],
   ] as const)
-    withRights(verb(user, kind, text)).action(async (name: string, flags: UserFlags, command) => {
+    withGrantOptions(verb(user, kind, text)).action(async (name: string, flags: UserFlags, command) => {
       const { changeRights } = await import('./commands/user.ts');
       await changeRights(name, kind, flags, globals(command));
     });
-  verb(user, 'password', 'set the password of a user, typed or from stdin; who came in by the old one is out')
+  verb(user, 'password', "set a user's password from a prompt or stdin; logins with the old password become invalid")
     .argument('<user>')
-    .option('--remove', 'the user has none', false)
+    .option('--remove', 'remove the password', false)
     .action(async (name: string, flags: { remove: boolean }, command) => {
       const { setPassword } = await import('./commands/user.ts');
       await setPassword(name, flags, globals(command));
@@ -40,26 +43,21 @@ export function addUserVerbs(funkctl: Command): void {
   addRoleVerbs(funkctl);
 }
 
-function withRights(command: Command): Command {
-  return command
+function withGrantOptions(command: Command): Command {
+  return withPermission(command, 'management permission: read, operate (drain, step down, ...) or admin')
     .argument('<user>')
-    .addOption(
-      new Option('--right <right>', 'for management: read, operate (drain, step down, ...) or admin').argParser(
-        parseRight,
-      ),
-    )
-    .option('--role <name>', 'for keys: a role of "funkctl role add"; repeatable', gathered, []);
+    .option('--role <name>', 'role that grants access to keys (see "funkctl role add"); repeatable', gathered, []);
 }
 
 function addRoleVerbs(funkctl: Command): void {
-  const role = verb(funkctl, 'role', 'which keys the users of a role may read and write');
-  verb(role, 'list', 'roles with their keys and users').action(async (_options, command) => {
+  const role = verb(funkctl, 'role', 'manage roles, which grant read and write access to keys');
+  verb(role, 'list', 'list roles with their keys and users').action(async (_options, command) => {
     const { listRoles } = await import('./commands/user.ts');
     await listRoles(globals(command));
   });
   for (const [change, text] of [
-    ['add', 'add a role, which opens no keys yet'],
-    ['delete', 'delete a role; its users lose it'],
+    ['add', 'add a role, initially without access to any key'],
+    ['delete', 'delete a role and revoke it from its users'],
   ] as const)
     verb(role, change, text)
       .argument('<role>')
@@ -67,20 +65,20 @@ function addRoleVerbs(funkctl: Command): void {
         const { changeRole } = await import('./commands/user.ts');
         await changeRole(name, { change }, globals(command));
       });
-  verb(role, 'grant', 'let the users of a role read or write a key')
+  verb(role, 'grant', 'grant a role access to a key or prefix')
     .argument('<role>')
-    .addArgument(new Argument('<what>', 'what they may do').choices(['read', 'write', 'readwrite']))
+    .addArgument(new Argument('<access>', 'type of access').choices(['read', 'write', 'readwrite']))
     .argument('<key>')
-    .option('--prefix', 'all keys that begin with this; "" for all', false)
+    .option('--prefix', 'treat the key as a prefix; "" matches all keys', false)
     .action(async (name: string, what: string, key: string, { prefix: isPrefix }: { prefix: boolean }, command) => {
       const { changeRole } = await import('./commands/user.ts');
       const allows = what === 'read' || what === 'write' ? what : 'readWrite';
       await changeRole(name, { change: 'grant', allows, key, isPrefix }, globals(command));
     });
-  verb(role, 'revoke', 'take a key or prefix away from a role, as it was granted')
+  verb(role, 'revoke', "revoke a role's access to a key or prefix, specified as it was granted")
     .argument('<role>')
     .argument('<key>')
-    .option('--prefix', 'all keys that begin with this', false)
+    .option('--prefix', 'treat the key as a prefix', false)
     .action(async (name: string, key: string, { prefix: isPrefix }: { prefix: boolean }, command) => {
       const { changeRole } = await import('./commands/user.ts');
       await changeRole(name, { change: 'revoke', key, isPrefix }, globals(command));

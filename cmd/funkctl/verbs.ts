@@ -1,19 +1,32 @@
 /** What the declarations of commands share. */
-import type { Command } from 'commander';
+import { type Command, type CommandOptions, Option } from 'commander';
 import { EXIT_USAGE } from './exit-codes.ts';
-import type { GlobalOptions } from './options.ts';
+import { withHint } from './help.ts';
+import { type GlobalOptions, parsePermission } from './options.ts';
 
 export function gathered(value: string, before: readonly string[]): readonly string[] {
   return [...before, value];
 }
 
-export function verb(parent: Command, name: string, description: string): Command {
-  return parent.command(name).description(description).exitOverride();
+export function verb(parent: Command, name: string, description: string, options?: CommandOptions): Command {
+  return addUsageHints(parent.command(name, options).description(description).exitOverride());
+}
+
+export function addUsageHints(command: Command): Command {
+  return command.configureOutput({ outputError: (message, write) => write(withHint(message, command)) });
+}
+
+/** Adds `--permission`, and `--right`, its name in 0.2.0. */
+export function withPermission(command: Command, description: string): Command {
+  return command
+    .option('--permission <permission>', description, parsePermission)
+    .addOption(new Option('--right <permission>').argParser(parsePermission).hideHelp())
+    .on('option:right', () => command.setOptionValue('permission', command.getOptionValue('right')));
 }
 
 /** The id of a node as an argument, or as an option for compatibility with clusterfunk. */
 export function identified(command: Command): Command {
-  return command.argument('[id]', 'node id').option('-N, --id <id>', 'node id');
+  return command.argument('[id]', 'node ID').option('-N, --id <id>', 'node ID');
 }
 
 export function idOf(command: Command, id: string | undefined): string {
@@ -38,7 +51,7 @@ export function globals(command: Command, timeoutMs = 10_000): GlobalOptions {
   }>();
   const { caFile, certFile, keyFile, user } = rest;
   if (caFile === undefined && (certFile ?? keyFile) !== undefined)
-    command.error('error: --cert-file and --key-file need --ca-file, which says whom to believe', {
+    command.error('error: --cert-file and --key-file require --ca-file', {
       exitCode: EXIT_USAGE,
     });
   const at = server?.replace(/^https?:\/\/(.*?)\/?$/, '$1') ?? endpoint;

@@ -21,7 +21,7 @@ export class WatchNarrator {
       case 'shardMap':
         return [mapLine(change.shardMap)];
       case 'shardMapDelta':
-        return [`shard map ${change.delta.version} active, as a change of version ${change.delta.sinceVersion}`];
+        return [`shard map ${change.delta.version} active, as a delta from version ${change.delta.sinceVersion}`];
       case 'shardSettings':
         return [`shard settings changed, version ${change.settings.version}`];
       case 'notice':
@@ -88,7 +88,7 @@ export class WatchNarrator {
 
 function tagChanges(before: Readonly<Record<string, string>>, after: Readonly<Record<string, string>>): string {
   const set = Object.entries(after).filter(([name, value]) => before[name] !== value);
-  const removed = Object.keys(before).filter((name) => after[name] === undefined);
+  const removed = Object.keys(before).filter((name) => !Object.hasOwn(after, name));
   return [...set.map(([name, value]) => `${name}=${value}`), ...removed.map((name) => `-${name}`)]
     .map(printable)
     .join(' ');

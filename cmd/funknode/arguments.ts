@@ -64,25 +64,17 @@ export const SPELLINGS: ReadonlyMap<string, Spelling> = new Map(
   }),
 );
 
-const DESCRIPTION = [
-  'Runs a node of a cluster: finds the other nodes, elects a leader by Raft, and owns a part of the shards.',
-  '',
-  'Commands:',
-  '  run       start a node (default)',
-  '  config    print every setting with its value and source',
-  '  seed      run a node that only gossips, for others to join through',
-  '  backup, restore, recover, snap, wal',
-  '            work with the data directory of a stopped node; see COMMAND --help',
-].join('\n');
-const HELP_ALL = '--help-all';
 /** Names that Easegress has for words of the command line. */
 const OTHER_WORDS: ReadonlyMap<string, string> = new Map([
-  [HELP_ALL, '--help'],
   ['--config-file', '--config'],
   ['-v', '--version'],
 ]);
 const PRINT_CONFIG: readonly string[] = ['--print-config', '-c'];
-const COMMANDS: readonly string[] = ['run', 'config', 'seed'];
+const COMMANDS: readonly string[] = ['run', 'config', 'seed', 'version', 'help', 'help-all'];
+/** Commands for the data directory of a stopped node. They have a parser of their own. */
+export const OFFLINE_COMMANDS: readonly string[] = ['wal', 'snap', 'recover', 'backup', 'restore'];
+/** Commands of funkctl that users are likely to try here. */
+const FUNKCTL_COMMANDS = /^(?:status|members|nodes?|leader|kv|shards|top|check|drain|token|login|keygen)$/;
 /** Flags of the seed that are no settings of a node. */
 const SEED_SWITCHES: readonly string[] = ['live-view', 'show-all-nodes'];
 /** Short names that clusterfunk's seed gives to endpoints: the flag that is meant, and what the value becomes. */
@@ -92,34 +84,37 @@ const SEED_ENDPOINTS: ReadonlyMap<string, { readonly flag: string; readonly valu
     ['--http', { flag: '--http-endpoint', valueOf: (at) => at }],
   ]);
 
-/** Throws CommanderError for `--help`, `--version` and a missing value. */
+/** Throws CommanderError for `--version` and a missing value. `--help` and `--help-all` are returned as commands. */
 export function readArguments(argv: readonly string[], version: string): Arguments {
   const flags: GivenFlag[] = [];
   const program = new Command('funknode')
-    .description(DESCRIPTION)
-    .version(version, '-V, --version', 'print the version')
-    .helpOption('-h, --help', 'print this help')
-    .option(HELP_ALL, 'also list rarely used options')
+    .version(version, '-V, --version')
+    .helpOption(false)
+    .option('-h, --help')
+    .option('--help-all')
     .argument('[command]')
-    .option('-f, --config <file>', 'read settings from this YAML file; its keys are the names of the options')
-    .option('--env-prefix <name>', 'also read environment variables that begin with this, such as EASEGRESS')
-    .option('--json', 'for config: print JSON')
-    .option('--live-view', 'for seed: show the members on the terminal')
-    .option('--show-all-nodes', 'for seed: also show members that have left or failed')
+    .option('-f, --config <file>')
+    .option('--env-prefix <name>')
+    .option('--json')
+    .option('--live-view')
+    .option('--show-all-nodes')
     .allowUnknownOption()
     .allowExcessArguments()
     .exitOverride()
-    .configureHelp({ optionTerm, showGlobalOptions: false })
-    .addHelpText('after', AFTER_HELP)
     .action(() => undefined);
-  const showsAll = argv.includes(HELP_ALL);
-  for (const spelling of SPELLINGS.values()) program.addOption(optionOf(spelling, flags, showsAll));
   const isSeed = argv.includes('seed');
   const words = (isSeed ? seedWords(argv) : argv)
     .flatMap(settleSwitch)
     .map((word) => OTHER_WORDS.get(word) ?? word.replace(/^--config-file=/, '--config='));
+  // Registering only the options that occur saves start-up time.
+  for (const name of new Set(words.map((word) => /^--([^=]+)/.exec(word)?.[1] ?? ''))) {
+    const spelling = SPELLINGS.get(name);
+    if (spelling !== undefined) program.addOption(optionOf(spelling, flags));
+  }
   program.parse(words, { from: 'user' });
-  const { config, envPrefix, json, liveView, showAllNodes } = program.opts<{
+  const { config, envPrefix, json, liveView, showAllNodes, help, helpAll } = program.opts<{
+    help?: true;
+    helpAll?: true;
     config?: string;
     envPrefix?: string;
     json?: true;
@@ -129,16 +124,14 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const plain = program.args.filter((word) => !word.startsWith('-'));
   if (argv.some((word) => PRINT_CONFIG.includes(word))) plain.unshift('config');
   const strangers = program.args.filter((word) => word.startsWith('-') && !PRINT_CONFIG.includes(word));
-  const command = plain[0] ?? 'run';
+  const command = helpAll ? 'help-all' : help ? 'help' : (plain[0] ?? 'run');
   const isKnown = COMMANDS.includes(command);
   const unknown = strangers.map(
     (word) => `${word}: unknown option${hint(word, [...SPELLINGS.keys(), 'config', 'env-prefix'], '--')}`,
   );
   // A word after an unknown option may be its value, and is not reported.
-  if (strangers.length === 0 && !isKnown) {
-    unknown.push(`${command}: unknown command${hint(command, COMMANDS, '')}`);
-  }
-  if (strangers.length === 0 && plain.length > 1) unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
+  if (strangers.length === 0 && !isKnown) unknown.push(`${command}: unknown command${commandHint(command)}`);
+  else if (strangers.length === 0 && plain.length > 1) unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
   const seed = { liveView: liveView === true, showAllNodes: showAllNodes === true };
   if (command !== 'seed' && (seed.liveView || seed.showAllNodes))
     unknown.push('--live-view and --show-all-nodes are options of funknode seed');
@@ -146,29 +139,10 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   return { command, flags, configFile: config, environmentPrefix, json: json === true, seed, unknown };
 }
 
-const AFTER_HELP = `
-Defaults are in parentheses. Every option can also be set by an environment variable (--cluster-name is
-FUNKNODE_CLUSTER_NAME) or in the file of --config (cluster-name: shop). Flags take precedence over the environment, and
-the environment over the file. Switches can be given as --zeroconf, --zeroconf=false or --no-zeroconf. Durations are
-written 150ms, 2s, 5m.
-
-Examples:
-  funknode --zeroconf --interface 127.0.0.1     a cluster on this machine: run this in several terminals
-  funknode --zeroconf                           a cluster on the local network
-  funknode --join db1:7946,db2:7946             join through known nodes, where mDNS does not work
-  funknode config --json                        show the settings that would be used
-  funknode --service-name shop --join db1:7946 --tag ep.shop=10.0.0.9:80    only publish an endpoint
-  funknode seed --http :7950 --snapshot seed.snap --live-view               a node for others to join through`;
-
-function optionOf(spelling: Spelling, flags: GivenFlag[], showsAll: boolean): Option {
-  const { key, name, gives, meaning, isSwitch } = spelling;
-  const meta = optionMeta(key);
-  const isAlias = name !== optionName(key);
-  const option = new Option(`--${name} <${isSwitch ? 'bool' : meta.valueName}>`, `${meta.text} (${meta.fallback})`);
+function optionOf({ key, name, gives, meaning, isSwitch }: Spelling, flags: GivenFlag[]): Option {
+  const option = new Option(`--${name} <${isSwitch ? 'bool' : optionMeta(key).valueName}>`);
   // For commander, `--no-shards` would negate `--shards`; here it is an option of its own.
   option.negate = false;
-  option.helpGroup(`${meta.group}:`);
-  if (isAlias || (meta.isAdvanced === true && !showsAll)) option.hideHelp();
   return option.argParser((value) => {
     if (gives === undefined) flags.push({ key, flag: `--${name}`, value: meaning(value) });
     else if (value === 'true') flags.push({ key, flag: `--${name}`, value: gives });
@@ -209,14 +183,15 @@ function settleSwitch(word: string, at: number, words: readonly string[]): strin
   return [`--${negated}=${value === 'true' ? 'false' : 'true'}`];
 }
 
+function commandHint(command: string): string {
+  if (FUNKCTL_COMMANDS.test(command)) return `; did you mean funkctl ${command}?`;
+  if (OFFLINE_COMMANDS.includes(command)) return `; ${command} must come before all options`;
+  return hint(command === 'agent' || command === 'start' ? 'run' : command, [...COMMANDS, ...OFFLINE_COMMANDS], '');
+}
+
 function hint(word: string, known: readonly string[], prefix: string): string {
   const bare = word.replace(/^-+/, '').replace(/=.*$/, '');
   const nearest = nearestName(bare, known);
-  return nearest === undefined ? '; see --help' : `; did you mean ${prefix}${nearest}?`;
-}
-
-function optionTerm(option: Option): string {
-  const spelling = SPELLINGS.get(option.name());
-  if (spelling === undefined) return option.flags;
-  return spelling.isSwitch ? `--${spelling.name}` : `--${spelling.name} <${optionMeta(spelling.key).valueName}>`;
+  const help = prefix === '' ? '--help' : '--help-all';
+  return nearest === undefined ? `; see ${help}` : `; did you mean ${prefix}${nearest}?`;
 }

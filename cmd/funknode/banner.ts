@@ -3,6 +3,7 @@ import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
+import { programCommand } from '../../src/config/program-command.ts';
 
 const NAMES: readonly (readonly [string, string])[] = [
   ['ep.serf', 'gossip'],
@@ -38,7 +39,8 @@ function bannerRows({ config, view, dataDir, isSecured }: BannerFacts): [string,
   if (isSecured) rows.push(['security', 'TLS on every port']);
   rows.push(['data', dataDir ?? 'in memory']);
   const management = view.endpoints.get(TAG_EP_MANAGEMENT);
-  if (management !== undefined) rows.push(['try', `npx funkctl status --endpoint ${formatEndpoint(management)}`]);
+  if (management !== undefined)
+    rows.push(['try', `${programCommand('funkctl')} status --endpoint ${formatEndpoint(management)}`]);
   return rows;
 }
 

@@ -27,11 +27,11 @@ export function detailOf(event: NodeEvent): Detail | undefined {
       return { text: `shard map ${event.version} proposed`, fields: { version: event.version } };
     case 'shardsReleasing': {
       const fields = { shards: event.shards.length, version: event.version };
-      return { text: `releases ${fields.shards} shards for shard map ${fields.version}`, fields };
+      return { text: `releasing ${fields.shards} shards for shard map ${fields.version}`, fields };
     }
     case 'shardsStarted': {
       const fields = { shards: event.shards.length, epoch: event.epoch };
-      return { text: `serves ${fields.shards} more shards, fencing token ${fields.epoch}`, fields };
+      return { text: `serving ${fields.shards} more shards, fencing token ${fields.epoch}`, fields };
     }
     case 'userEvent': {
       const fields = { name: event.name, bytes: event.payload.length, lamportTime: event.lamportTime };

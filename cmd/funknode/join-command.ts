@@ -1,6 +1,7 @@
 /** After a node has created a secured cluster: prints the command by which others join it, with a new token. */
 import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
+import { programCommand } from '../../src/config/program-command.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
@@ -27,10 +28,10 @@ export async function sayHowToJoin(
     isTerminal,
   }: { readonly config: NodeConfig; readonly gossip: Endpoint; readonly isTerminal: boolean },
 ): Promise<void> {
-  log.say('info', 'secured', `the cluster is secured; the credential of its user root is in ${credential}`, {
+  log.say('info', 'secured', `the cluster is secured; the credential for the user root is in ${credential}`, {
     credential,
   });
-  const advice = '"funkctl token create" prints a token, and the command by which a node joins with it';
+  const advice = 'run "funkctl token create" to get a token and the command that joins a node with it';
   if (!isTerminal) {
     log.say('info', 'secured', advice);
     return;
@@ -43,7 +44,8 @@ export async function sayHowToJoin(
     const { text, onlyHere } = joinOptions(formatEndpoint(gossip), token, config.clusterName);
     const where = onlyHere === undefined ? 'on its machine' : 'on this machine';
     const note = onlyHere === undefined ? '' : `${onlyHere}\n\n`;
-    process.stdout.write(`\nTo add a node, run this ${where} within 24 hours:\n\n  npx funknode ${text}\n\n${note}`);
+    const command = `${programCommand('funknode')} ${text}`;
+    process.stdout.write(`\nTo add a node, run this ${where} within 24 hours:\n\n  ${command}\n\n${note}`);
   } catch (error) {
     log.say('warn', 'secured', `there is no token yet (${String(error)}): ${advice}`);
   }

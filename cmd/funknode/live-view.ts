@@ -3,6 +3,7 @@ import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { MemberView, NodeView } from '../../src/model/node-view.ts';
 import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/tags.ts';
+import { printable } from '../../src/model/printed-text.ts';
 
 /** The part of a node handle that the view uses. */
 export interface Viewed {
@@ -24,7 +25,6 @@ const REDRAW_EVERY_MS = 5_000;
 const CLEAR = '\u001b[H\u001b[2J';
 /** Lines beside the members: title, heading, blank lines, and the count of omitted members. */
 const LINES_BESIDE = 5;
-const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 
 export class LiveView {
   readonly #node: Viewed;
@@ -93,7 +93,7 @@ export function liveText({ view, now }: Facts, how: { readonly showsAll: boolean
       ...(now === undefined ? [] : [`${Math.max(0, Math.round((now - member.knownSince) / 1_000))}s`]),
     ]);
   const left = members.length - rows.length;
-  const counts = `${view.members.filter(isThere).length} there, ${view.members.length} known`;
+  const counts = `${view.members.filter(isThere).length} present, ${view.members.length} known`;
   const lines = [
     `${printable(view.id)} of ${printable(view.clusterName)}: ${counts}`,
     '',
@@ -111,9 +111,4 @@ function aligned(rows: readonly (readonly string[])[]): string[] {
       .join('  ')
       .trimEnd(),
   );
-}
-
-/** Escapes control characters: names and tags come from other machines, and could overwrite the screen. */
-function printable(text: string): string {
-  return text.replace(CONTROL, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }

@@ -29,7 +29,7 @@ export class LogFile extends Writable {
   /** Synchronously, so that the last lines before a crash are there. A full disk must not end the node: stderr has the lines, too. */
   override _write(line: string | Uint8Array, _encoding: BufferEncoding, done: () => void): void {
     try {
-      if (this.#bytes >= this.#bytesMax) this.#begin();
+      if (this.#bytes >= this.#bytesMax) this.#rotate();
       this.#bytes += typeof line === 'string' ? writeSync(this.#fd, line) : writeSync(this.#fd, line);
     } catch {
       // Nobody could be told but by this log.
@@ -37,10 +37,21 @@ export class LogFile extends Writable {
     done();
   }
 
-  #begin(): void {
-    renameSync(this.#path, `${this.#path}.1`);
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     closeSync(this.#fd);
-    this.#fd = openSync(this.#path, 'a');
+    done(error);
+  }
+
+  #rotate(): void {
+    try {
+      renameSync(this.#path, `${this.#path}.1`);
+    } catch {
+      // On Windows, this fails while a viewer has either file open. The log grows until a later line succeeds.
+      return;
+    }
+    const fd = openSync(this.#path, 'a');
+    closeSync(this.#fd);
+    this.#fd = fd;
     this.#bytes = 0;
   }
 }

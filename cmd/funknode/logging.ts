@@ -3,6 +3,7 @@ import { type DestinationStream, destination, type Logger as Pino, pino } from '
 import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/option-table.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
+import { printable, printableJson } from '../../src/model/printed-text.ts';
 
 export interface LogSettings {
   readonly level: LogLevel;
@@ -26,7 +27,7 @@ export interface Log extends Logger {
 
 export async function openLog(settings: LogSettings): Promise<Log> {
   const isText = settings.format === 'text' || (settings.format === 'auto' && settings.isTerminal);
-  const sink: DestinationStream = isText ? await prettyStream(settings.isTerminal) : destination({ fd: 2, sync: true });
+  const sink: DestinationStream = isText ? await prettyStream(settings.isTerminal) : openStderr();
   const shared: Shared = { node: undefined, level: settings.level };
   const root = pino(
     {
@@ -35,6 +36,7 @@ export async function openLog(settings: LogSettings): Promise<Log> {
       base: null,
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
+      hooks: { streamWrite: printableJson },
       mixin: () => (isText || shared.node === undefined ? {} : { node: shared.node }),
     },
     settings.folder === undefined ? sink : await withFile(sink, settings.folder, isText),
@@ -73,17 +75,20 @@ class PinoLog implements Log {
       this.#pino[level]({ event, ...fields }, sentenceOf(event, fields));
       return;
     }
-    const { text, ...others } = fields;
+    const { text, stack, ...others } = fields;
     const known = EVENT_TEXTS[event];
     const what = text !== undefined ? `${event}: ${shown(text)}` : known === undefined ? event : `${known}:`;
     const more = Object.entries(others).flatMap(([name, value]) =>
       value === undefined ? [] : [`${name}=${shown(value)}`],
     );
-    this.#pino[level]({}, [what, ...more].join(' '));
+    const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
+    this.#pino[level]({}, [[what, ...more].join(' '), ...frames].map(printable).join('\n'));
   }
 
   say(level: LogLevel, event: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    if (this.#isWanted(level)) this.#pino[level](this.isText ? {} : { event, ...fields }, text);
+    if (!this.#isWanted(level)) return;
+    if (this.isText) this.#pino[level]({}, event === 'broken' ? printableStack(text) : printable(text));
+    else this.#pino[level]({ event, ...fields }, text);
   }
 
   #isWanted(level: LogLevel): boolean {
@@ -93,6 +98,14 @@ class PinoLog implements Log {
   child(room: string): Logger {
     return new PinoLog(this.#pino.child({ room }), this.isText, this.#shared);
   }
+}
+
+/** Keeps the frames of a stack trace on their own lines. Other line breaks are escaped: an error's message may quote a peer. */
+function printableStack(stack: string): string {
+  return stack
+    .split(/\n(?= {4}at )/)
+    .map(printable)
+    .join('\n');
 }
 
 /** The `msg` of a JSON line. */
@@ -113,8 +126,19 @@ async function withFile(sink: DestinationStream, folder: string, isText: boolean
   };
 }
 
+/** Lines that are kept while stderr cannot be written; later ones are dropped. */
+const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
+
+/** A log that cannot be written, as on a full disk, does not stop the node. Each new line retries the lines that are waiting. */
+function openStderr(): DestinationStream {
+  return destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX }).on('error', () => undefined);
+}
+
 /** Loads pino-pretty only for text. */
-async function prettyStream(isTerminal: boolean, to: 2 | Writable = 2): Promise<DestinationStream> {
+async function prettyStream(
+  isTerminal: boolean,
+  to: DestinationStream | Writable = openStderr(),
+): Promise<DestinationStream> {
   const { default: pretty } = await import('pino-pretty');
   return pretty({
     destination: to,
@@ -129,18 +153,16 @@ async function prettyStream(isTerminal: boolean, to: 2 | Writable = 2): Promise<
 
 /** Texts for events that servers log by name. */
 const EVENT_TEXTS: Readonly<Record<string, string>> = {
-  audit: 'a request of management or of a user',
-  auditFailed: 'the audit log cannot be written',
-  enforcedNotKept: 'whether users are enforced cannot be kept for the next start',
+  audit: 'management or user request',
+  auditFailed: 'failed to write the audit log',
+  enforcedNotKept: 'failed to persist whether authentication is enforced',
   httpGarbage: 'malformed request on the HTTP port',
   httpServerFailed: 'the HTTP server has failed',
-  httpAnswerFailed: 'error while answering an HTTP request',
   malformedConnection: 'malformed connection on the management port',
   acceptFailed: 'the management port could not accept a connection',
-  callFailed: 'a management call has failed',
-  callsCut: 'management calls were aborted by the stop of the node',
+  callsCut: 'management calls were aborted because the node stopped',
   handlerRun: 'event handler finished',
-  leaderSilent: 'the leader does not answer a request for its status',
+  leaderSilent: 'the leader did not respond to a status request',
 };
 
 /** Upper case stands out. */

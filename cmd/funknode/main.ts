@@ -1,18 +1,17 @@
 #!/usr/bin/env node
 /** The program `funknode`: parses the command line and runs the command, whose code is loaded when it is needed. */
-import { readFileSync } from 'node:fs';
 import { CommanderError } from 'commander';
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
-import { type Arguments, readArguments } from './arguments.ts';
+import { packageVersion } from '../../src/io/package-version.ts';
+import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { hasLostTerminal } from './signals.ts';
 import { fileOfEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
+import { printNotice } from '../terminal.ts';
 
-/** Commands for the data directory of a stopped node. */
-const OFFLINE_VERBS: ReadonlySet<string> = new Set(['wal', 'snap', 'recover', 'backup', 'restore']);
-
-async function main(argv: readonly string[]): Promise<number> {
-  if (OFFLINE_VERBS.has(argv[0] ?? '')) {
+async function main(words: readonly string[]): Promise<number> {
+  const argv = words[0] === 'help' ? [...words.slice(1), '--help'] : words;
+  if (OFFLINE_COMMANDS.includes(argv[0] ?? '')) {
     const { runOffline } = await import('./commands/offline.ts');
     return await runOffline(argv);
   }
@@ -24,10 +23,15 @@ async function main(argv: readonly string[]): Promise<number> {
     if (!(error instanceof CommanderError)) throw error;
     return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE;
   }
+  if (given.command === 'version') return await print(`${version}\n`);
+  if (given.command === 'help' || given.command === 'help-all') {
+    const { fullHelp, shortHelp } = await import('./help.ts');
+    return await print(given.command === 'help' ? shortHelp() : fullHelp());
+  }
   const { flags, environmentPrefix } = given;
   const file = given.configFile ?? fileOfEnvironment(process.env, environmentPrefix);
-  const gather = (): Settings => gatherSettings({ flags, environment: process.env, environmentPrefix, file });
-  const settings = gather();
+  const sources = { flags, environment: process.env, environmentPrefix, file };
+  const settings = gatherSettings(sources);
   try {
     if (given.unknown.length > 0) throw new ConfigError([...given.unknown, ...problemsOf(settings)]);
     if (given.command === 'config') return await printConfig(settings, given.json);
@@ -37,14 +41,18 @@ async function main(argv: readonly string[]): Promise<number> {
     }
     const config = resolveSettings(settings);
     const { runNode } = await import('./commands/run.ts');
-    const readSettings = (): NodeConfig => resolveSettings(gather());
+    const readSettings = (warn: (warning: string) => void): NodeConfig => {
+      const next = gatherSettings({ ...sources, isReload: true });
+      for (const warning of next.warnings) if (!settings.warnings.includes(warning)) warn(warning);
+      return resolveSettings(next);
+    };
     const { runBeside } = await import('./commands/beside.ts');
     return await runBeside(settings, config, (onRunning) =>
       runNode({ version, config, warnings: settings.warnings, readSettings, onRunning }),
     );
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    for (const problem of error.problems) process.stderr.write(`funknode: ${problem}\n`);
+    for (const problem of error.problems) printNotice(`funknode: ${problem}`);
     return given.unknown.length > 0 ? EXIT_USAGE : EXIT_SETTINGS;
   }
 }
@@ -62,24 +70,22 @@ function problemsOf(settings: Settings): readonly string[] {
 
 async function printConfig(settings: Settings, asJson: boolean): Promise<number> {
   const { configText } = await import('./commands/config.ts');
-  for (const warning of settings.warnings) process.stderr.write(`funknode: ${warning}\n`);
-  await new Promise<void>((resolve) => process.stdout.write(configText(settings, asJson), () => resolve()));
+  for (const warning of settings.warnings) printNotice(`funknode: ${warning}`);
+  return await print(configText(settings, asJson));
+}
+
+/** Waits until the text is written, because `process.exit` would cut off a pipe. */
+async function print(text: string): Promise<number> {
+  await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
   return EXIT_DONE;
 }
 
-function packageVersion(): string {
-  const text = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8');
-  return (JSON.parse(text) as { readonly version: string }).version;
-}
-
-// The reader of stdout may end first (`funknode config | head`). Without a reader of the log, the node goes on.
+// The reader of stdout may end first (`funknode config | head`). A log that cannot be written does not stop the node.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(EXIT_DONE);
   throw error;
 });
-process.stderr.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error;
-});
+process.stderr.on('error', () => undefined);
 
 process.exitCode = await main(process.argv.slice(2));
 // At its exit Node.js wants to reset the terminal, and aborts with a core dump when that is closed.

@@ -196,11 +196,11 @@ export class Narrator implements Disposable {
 /** Texts for drops that an operator can do something about, by `reason` as in the metric `funknode_swim_dropped_total`. */
 const DROPPED_WORDS: Readonly<Record<string, string>> = {
   noKeyFits:
-    'dropped gossip that is encrypted with another gossip key than this node has; compare the keys of the nodes with funkctl keys list',
+    "dropped gossip that is encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
   notEncrypted:
     'dropped gossip that is not encrypted, since this node has a key; start all nodes with --token, or with the same gossip key',
   encrypted:
-    'dropped gossip that is encrypted, since this node has no key; a secured cluster is joined with --token, another one with its gossip key',
+    'dropped gossip that is encrypted, since this node has no key; join a secured cluster with --token, and any other cluster with its gossip key',
   labelled: 'dropped gossip with another --label',
   unlabelled: 'dropped gossip without the --label of this node',
   'addressed to another member': 'dropped a message for the node that had this address before',
@@ -216,18 +216,18 @@ function outageOf({ id, waiting, shardMap, leader, holdsLease, isRemoved = false
   if (waiting?.reason === 'conflict' && shardMap === undefined) return HAS_STOPPED;
   if (leader === undefined) return 'no leader is known';
   if (holdsLease) return undefined;
-  if (leader === id) return 'this node leads, and no majority of the voters has answered it in time';
+  if (leader === id) return 'this node is the leader, but a majority of the voters did not respond in time';
   return `the leader ${leader} has not renewed its lease in time`;
 }
 
 const WAS_REMOVED = 'this node was removed from the cluster';
-const HAS_STOPPED = 'this cluster has stopped, and another one of its name goes on';
+const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name continues';
 
 function leaseLostText(view: NodeView | undefined): string {
   const outage = view && outageOf(view);
   const why = outage === undefined ? '' : ` (${outage})`;
   if (outage === HAS_STOPPED || outage === WAS_REMOVED) return `lease lost${why}: this node serves no shards`;
-  return `lease lost${why}: this node serves no shards until it has one again; if this repeats, check processor and network`;
+  return `lease lost${why}: this node serves no shards until it regains the lease; if this repeats, check CPU load and the network`;
 }
 
 /** The log line of an event; undefined for events that only `--verbose` shows, or nobody. `node` adds causes and places. */
@@ -256,7 +256,7 @@ export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir
     case 'memberFailed':
       return {
         level: 'warn',
-        text: `member ${event.member.name} has failed: it does not answer. A leader gives its shards to other nodes, and takes it back when it answers`,
+        text: `member ${event.member.name} has failed: it does not respond. The leader moves its shards to other nodes, and readmits it when it responds again`,
       };
     case 'memberReaped':
       return info(`member ${event.member.name} removed from gossip`);
@@ -315,7 +315,7 @@ function diskLine(room: DiskSpace, dataDir = 'the log'): Line {
     case 'full':
       return {
         level: 'error',
-        text: `the disk of ${dataDir} is full: this node takes no writes; free disk space, and it goes on by itself`,
+        text: `the disk of ${dataDir} is full: this node accepts no writes; free disk space, and it resumes automatically`,
       };
   }
 }
@@ -327,12 +327,12 @@ function healthLine(problem: HealthProblem | undefined, dataDir = 'the log'): Li
     case 'disk':
       return {
         level: 'error',
-        text: `a write to the disk of ${dataDir} has been hanging for 5 s: this node is not ready and should not be the leader; check the disk`,
+        text: `a write to the disk of ${dataDir} has been stalled for 5 s: this node is not ready and should not be the leader; check the disk`,
       };
     case 'loop':
       return {
         level: 'warn',
-        text: 'the event loop runs late, the machine is overloaded: this node should not be the leader',
+        text: 'the event loop is delayed because the machine is overloaded: this node should not be the leader',
       };
   }
 }
@@ -346,7 +346,10 @@ const KEY_WORDS: Readonly<Record<'install' | 'use' | 'remove', string>> = {
 /** `n1 3334, n2 3333, n3 3333 of 10000 shards` */
 export function sharesOf(map: ShardMap): string {
   const counts = new Array<number>(map.owners.length).fill(0);
-  for (const owner of map.ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
+  for (let shard = 0; shard < map.ownerOf.length; shard++) {
+    const owner = map.ownerOf[shard] as number;
+    counts[owner] = (counts[owner] ?? 0) + 1;
+  }
   const shares = map.owners.map(({ node }, index) => `${node} ${counts[index]}`);
   const more = shares.length > OWNERS_SHOWN ? [`${shares.length - OWNERS_SHOWN} more`] : [];
   return `${[...shares.slice(0, OWNERS_SHOWN), ...more].join(', ') || 'no owners'} of ${map.shardCount} shards`;

@@ -2,104 +2,113 @@
  * Objects in the key-value store, as Easegress keeps its own: a key `/config/objects/NAME` with JSON for each. They are created at the start from files, and
  * written back at intervals to a file that a next start can take.
  */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { isUtf8 } from 'node:buffer';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseAllDocuments } from 'yaml';
 import { DUMP_FILE, OBJECT_PREFIX } from '../../src/config/program-options.ts';
-import { readUserFile } from '../../src/config/user-file.ts';
 import type { FunkNode } from '../../src/index.ts';
+import { makeDirectoryDurablySync, writeDurably } from '../../src/io/storage/durable-files.ts';
 import type { Log } from './logging.ts';
+import { OBJECT_FILE_BYTES_MAX } from './object-files.ts';
 
-const FILE_BYTES_MAX = 16 << 20;
-const TRY_AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
+/** The store refuses this object itself, so a retry cannot succeed, or would hold up smaller objects. */
+const REFUSALS: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
+const NAME_CHARS_LOGGED = 200;
+/** As for any new file: the umask decides. */
+const DUMP_MODE = 0o666;
 
 export interface ObjectTask {
-  readonly initial: readonly string[];
+  /** The JSON of each object by its name. */
+  readonly initial: ReadonlyMap<string, string>;
   /** Undefined: never. */
   readonly dumpEveryMs: number | undefined;
   readonly folder: string;
   readonly signal: AbortSignal;
 }
 
+type Store = Pick<FunkNode, 'kv'>;
+type Say = Pick<Log, 'say'>;
+
 /** Ends with the signal, and rejects with its reason then. */
-export async function keepObjects(node: FunkNode, log: Log, task: ObjectTask): Promise<void> {
+export async function keepObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
   const { initial, dumpEveryMs, folder, signal } = task;
-  const objects = new Map(initial.flatMap((path) => [...objectsIn(path, log)]));
-  for (const [name, text] of objects) {
-    const isNew = await untilDone(log, signal, async () => {
-      return (await node.kv.compareAndSet(OBJECT_PREFIX + name, undefined, text, { signal })).succeeded;
-    });
-    log.say('info', 'object', isNew ? `object ${name} created` : `object ${name} exists already, and stays as it is`);
-  }
+  for (const [name, json] of initial) await createObject(node, log, { name, json, signal });
+  const path = join(folder, DUMP_FILE);
   let written = '';
+  let reported = '';
   while (dumpEveryMs !== undefined) {
     await sleep(dumpEveryMs, undefined, { signal });
-    const text = await untilDone(log, signal, () => dumpOf(node, signal));
-    if (text !== written) writeDump(join(folder, DUMP_FILE), text);
-    written = text;
-  }
-}
-
-/** Until the cluster has a leader. */
-async function untilDone<Result>(log: Log, signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
-  for (let said = ''; ; ) {
     try {
-      return await work();
+      const { text, warnings } = await readDump(node, signal);
+      if (text !== written) {
+        await writeDump(folder, path, text);
+        for (const warning of warnings) log.say('warn', 'object', `${path}: ${warning}`);
+      }
+      [written, reported] = [text, ''];
     } catch (error) {
       signal.throwIfAborted();
-      const text = error instanceof Error ? error.message : String(error);
-      if (text !== said) log.say('warn', 'object', `objects wait: ${text}`);
-      said = text;
-      await sleep(TRY_AGAIN_MS, undefined, { signal });
+      const problem = `failed to write ${path}, retrying at the next interval: ${messageOf(error)}`;
+      if (problem !== reported) log.say('warn', 'object', problem);
+      reported = problem;
     }
   }
 }
 
-async function dumpOf(node: FunkNode, signal: AbortSignal): Promise<string> {
-  const { kvs } = await node.kv.range({ prefix: OBJECT_PREFIX }, { signal });
-  const entries = kvs.map(({ key, text }) => [Buffer.from(key).toString().slice(OBJECT_PREFIX.length), text]);
-  return `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`;
+/** Retries until the cluster has a leader. */
+async function createObject(
+  { kv }: Store,
+  log: Say,
+  { name, json, signal }: { readonly name: string; readonly json: string; readonly signal: AbortSignal },
+): Promise<void> {
+  const object = `object ${name.slice(0, NAME_CHARS_LOGGED)}`;
+  for (let reported = ''; ; ) {
+    try {
+      const { succeeded } = await kv.compareAndSet(OBJECT_PREFIX + name, undefined, json, { signal });
+      return log.say(
+        'info',
+        'object',
+        succeeded ? `${object} created` : `${object} already exists and was left unchanged`,
+      );
+    } catch (error) {
+      signal.throwIfAborted();
+      const reason = messageOf(error);
+      if (REFUSALS.includes((error as { readonly code?: unknown }).code))
+        return log.say('error', 'object', `failed to create ${object}: ${reason}`);
+      if (reason !== reported) log.say('warn', 'object', `waiting to create objects: ${reason}`);
+      reported = reason;
+      await sleep(RETRY_MS, undefined, { signal });
+    }
+  }
+}
+
+async function readDump({ kv }: Store, signal: AbortSignal): Promise<{ text: string; warnings: string[] }> {
+  const { kvs } = await kv.range({ prefix: OBJECT_PREFIX }, { signal });
+  const entries: [string, string][] = [];
+  const warnings: string[] = [];
+  for (const { key, value } of kvs) {
+    const name = Buffer.from(key).toString().slice(OBJECT_PREFIX.length);
+    if (isUtf8(key) && isUtf8(value)) entries.push([name, Buffer.from(value).toString()]);
+    else warnings.push(`object ${name.slice(0, NAME_CHARS_LOGGED)} is omitted, because it is not UTF-8 text`);
+  }
+  const text = `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`;
+  if (Buffer.byteLength(text) > OBJECT_FILE_BYTES_MAX)
+    warnings.push(`it exceeds the ${OBJECT_FILE_BYTES_MAX} bytes that --initial-object-config-files reads from a file`);
+  return { text, warnings };
 }
 
 /** The former dump is kept beside it, as in Easegress. */
-function writeDump(path: string, text: string): void {
-  const fresh = `${path}.tmp`;
-  writeFileSync(fresh, text);
-  try {
-    writeFileSync(path.replace(/\.json$/, '.bak.json'), readFileSync(path));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-  }
-  renameSync(fresh, path);
+async function writeDump(folder: string, path: string, text: string): Promise<void> {
+  const options = { mode: DUMP_MODE, isShared: true };
+  makeDirectoryDurablySync(folder);
+  const former = await readFile(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+  if (former !== undefined) await writeDurably(path.replace(/\.json$/, '.bak.json'), former, options);
+  await writeDurably(path, text, options);
 }
 
-/** By name, each as JSON. A file that cannot be used is logged, and the node goes on without it. */
-export function objectsIn(path: string, log: Pick<Log, 'say'>): ReadonlyMap<string, string> {
-  const found = new Map<string, string>();
-  const refuse = (why: string): void => log.say('error', 'object', `${path}: ${why}`);
-  const text = readUserFile(path, { bytesMax: FILE_BYTES_MAX });
-  if (typeof text !== 'string') {
-    refuse(text.problem);
-    return found;
-  }
-  for (const document of parseAllDocuments(text)) {
-    const [error] = document.errors;
-    if (error !== undefined) {
-      refuse(error.message.split('\n')[0] as string);
-      continue;
-    }
-    const value: unknown = document.toJS();
-    if (value === null) continue;
-    if (isRecord(value) && typeof value['name'] === 'string') found.set(value['name'], JSON.stringify(value));
-    else if (isRecord(value) && Object.values(value).every((held) => typeof held === 'string'))
-      // A dump: JSON by name.
-      for (const [name, held] of Object.entries(value)) found.set(name, held as string);
-    else refuse('an object is a map with a name');
-  }
-  return found;
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

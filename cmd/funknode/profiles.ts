@@ -37,6 +37,6 @@ function writeProfile(path: string, text: string): void {
   try {
     writeFileSync(path, text);
   } catch (error) {
-    throw new ConfigError([`the profile cannot be written: ${error instanceof Error ? error.message : String(error)}`]);
+    throw new ConfigError([`failed to write the profile: ${error instanceof Error ? error.message : String(error)}`]);
   }
 }

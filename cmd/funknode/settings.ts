@@ -37,6 +37,8 @@ export interface Sources {
   /** Of further variables that are read, such as `EASEGRESS`. */
   readonly environmentPrefix?: string | undefined;
   readonly file: string | undefined;
+  /** The node is running, and reads its settings again. */
+  readonly isReload?: boolean;
 }
 
 const PREFIX = 'FUNKNODE_';
@@ -44,6 +46,8 @@ const PREFIX = 'FUNKNODE_';
 const OTHER_VARIABLES = [
   'FUNKNODE_CONFIG',
   'FUNKNODE_CONFIG_FILE',
+  'FUNKNODE_FUZZ_SECONDS',
+  'FUNKNODE_FUZZ_SEED',
   'FUNKNODE_PEERS',
   'FUNKNODE_SIM_FROM',
   'FUNKNODE_TESTS',
@@ -61,14 +65,14 @@ export function gatherSettings(sources: Sources): Settings {
   const warnings: string[] = [];
   const given = new Map<OptionKey, Setting>();
   const layers = [
-    fromFile(sources.file, problems, warnings),
+    fromFile(sources, problems, warnings),
     fromEnvironment(sources, problems, warnings),
     fromFlags(sources.flags),
   ];
   for (const layer of layers) for (const [key, setting] of layer) given.set(key, setting);
   for (const [key, { place }] of given) {
     const { idle } = optionMeta(key);
-    if (idle !== undefined) warnings.push(`${place}: this changes nothing, for ${idle}`);
+    if (idle !== undefined) warnings.push(`${place}: this option has no effect, because ${idle}`);
   }
   const home = given.get('homeDir')?.value;
   if (typeof home === 'string' && home !== '') settleAt(home, given);
@@ -145,16 +149,21 @@ function fromEnvironment(
   return found;
 }
 
-function fromFile(path: string | undefined, problems: string[], warnings: string[]): Map<OptionKey, Setting> {
+function fromFile(
+  { file: path, isReload = false }: Sources,
+  problems: string[],
+  warnings: string[],
+): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   if (path === undefined) return found;
-  const read = readSettingsFile(path);
+  const read = readSettingsFile(path, { isReload });
   problems.push(...read.problems);
+  warnings.push(...read.warnings);
   for (const { name, value, lacks, place } of read.settings) {
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) {
       if (lacks === 'all' && isDecisive(spelling.key))
-        problems.push(`${place}: ${name} has no value: give one, or null for the default`);
+        problems.push(`${place}: ${name} has no value: set one, or use null for the default`);
       else if (lacks === 'all' && optionMeta(spelling.key).mayBeEmpty !== true)
         warnings.push(`${place}: ${name} has no value: using the default`);
       else if (lacks === 'part') warnings.push(`${place}: ${name} has a key or an item without a value`);
@@ -170,7 +179,7 @@ function fromFile(path: string | undefined, problems: string[], warnings: string
 
 /** With the default, an empty value would mean another cluster, or gossip without encryption. */
 function isDecisive(key: OptionKey): boolean {
-  return key === 'clusterName' || optionMeta(key).group === 'Encryption';
+  return key === 'clusterName' || optionMeta(key).group === 'Security';
 }
 
 /** Adds a setting under one of its names. Two names of one option in the same source are an error. */
@@ -178,11 +187,12 @@ function take(found: Map<OptionKey, Setting>, problems: string[], name: string, 
   const spelling = SPELLINGS.get(name);
   if (spelling === undefined) return;
   const { key, gives, meaning } = spelling;
-  if (gives !== undefined && String(setting.value) === 'false') return;
-  const isMeant = gives !== undefined && String(setting.value) === 'true';
+  const word = typeof setting.value === 'object' ? undefined : String(setting.value);
+  if (gives !== undefined && word === 'false') return;
+  const isMeant = gives !== undefined && word === 'true';
   const before = found.get(key);
   if (before !== undefined)
-    problems.push(`${setting.place}: ${before.place} sets the same option; give only one of them`);
+    problems.push(`${setting.place}: ${before.place} sets the same option; use only one of them`);
   const value = typeof setting.value === 'string' ? meaning(setting.value) : setting.value;
   found.set(key, { ...setting, value: isMeant ? gives : value });
 }

@@ -1,11 +1,10 @@
 /**
- * Stop signals: the first one begins an orderly stop, another one later ends the process at once. SIGHUP is one only when it says that the terminal of the
- * program is closed; else it asks for a reload.
+ * Stop signals: the first one starts a graceful stop, and a later one ends the process at once. SIGHUP is a stop signal only if the terminal was
+ * closed; otherwise it requests a reload. Windows has no SIGTERM, so the IPC message `shutdown`, which pm2 sends there, has the same effect.
  */
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
-
-type StopSignal = 'SIGTERM' | 'SIGINT' | 'SIGHUP';
+import { canSendSignals, type StopSignal, stopSignals } from '../../src/io/platform/signals.ts';
 
 /** Signals within this time after the first are ignored: a Ctrl-C under npm arrives twice, from npm and from the terminal. */
 const ONE_PRESS_MS = 1000;
@@ -17,6 +16,11 @@ export function hasLostTerminal(): boolean {
   return HAD_TERMINAL && !isatty(STDERR);
 }
 
+/** Whether a SIGHUP that arrives now means that the terminal was closed. */
+export function isHangUp(): boolean {
+  return !canSendSignals() || hasLostTerminal();
+}
+
 /**
  * Resolves with the first signal; `stopAtOnce` gets 128 + the number of a later one. It never stops listening: a signal that npm passes on late must not
  * kill the process.
@@ -25,11 +29,16 @@ export function listenForStop(
   source: NodeJS.EventEmitter,
   now: () => number,
   stopAtOnce: (code: number) => void,
-  hasHungUp: () => boolean = hasLostTerminal,
-): Promise<StopSignal> {
+  hasHungUp: () => boolean = isHangUp,
+): Promise<StopSignal | 'shutdown'> {
   let askedAt: number | undefined;
-  return new Promise<StopSignal>((resolve) => {
-    for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
+  return new Promise((resolve) => {
+    source.on('message', (message) => {
+      if (message !== 'shutdown') return;
+      askedAt ??= now();
+      resolve(message);
+    });
+    for (const signal of stopSignals()) {
       source.on(signal, () => {
         if (signal === 'SIGHUP' && !hasHungUp()) return;
         if (askedAt === undefined) {

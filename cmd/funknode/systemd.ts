@@ -58,5 +58,5 @@ export function systemdSender(onFailed: (reason: string) => void): SystemdParts[
 function statusOf(node: Pick<FunkNode, 'view'>): string {
   const { state, leader, id } = node.view();
   if (leader === undefined) return `STATUS=${state}, no leader`;
-  return `STATUS=${state}, ${leader === id ? 'this node leads' : `the leader is ${leader}`}`;
+  return `STATUS=${state}, ${leader === id ? 'this node is the leader' : `the leader is ${leader}`}`;
 }

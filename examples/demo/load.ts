@@ -111,7 +111,7 @@ export class Load {
   async #addOverHttp(session: string, step: number): Promise<Reply | string> {
     this.#httpRequests += 1;
     try {
-      const answer = await this.#fetch.fetch(`/counters/${session}?step=${step}`, {
+      const answer = await this.#fetch.fetch(`/counters/${encodeURIComponent(session)}?step=${step}`, {
         method: 'POST',
         shardOf: (count) => shardOfString(session, count),
         isIdempotent: true,

@@ -40,7 +40,7 @@ spec:
     metadata:
       labels: { app: membership }
     spec:
-      # A hand-over of shards and vote takes seconds, the wait for the permit below half a minute.
+      # A hand-over of shards and leadership takes seconds, the wait for the permit below half a minute.
       terminationGracePeriodSeconds: 75
       automountServiceAccountToken: false
       # Variables of services could be read as settings.
@@ -64,6 +64,7 @@ spec:
             - --node-id=$(POD_NAME)
             - --join=membership:7946
             - --bootstrap-expect=3
+            - --min-voters=3
             - --deployment=$(REVISION)
           env:
             - name: POD_NAME

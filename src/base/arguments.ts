@@ -31,7 +31,9 @@ const HALF_PAIR = /[\ud800-\udfff]/u;
 export const text: Check = (value, name) => {
   if (typeof value !== 'string') throw wrong(name, 'text', value);
   if (HALF_PAIR.test(value))
-    throw new InvalidArgumentError(`${name} holds half a surrogate pair, which is no character: give bytes instead`);
+    throw new InvalidArgumentError(
+      `${name} contains an unpaired surrogate, which is not valid Unicode: pass bytes instead`,
+    );
 };
 
 /** A value to be sent or stored; text is encoded as UTF-8. */
@@ -148,7 +150,7 @@ function wrong(name: string, what: string, value: unknown): InvalidArgumentError
 
 const SHOWN_MAX = 40;
 
-function shown(value: unknown): string {
+export function shown(value: unknown): string {
   switch (typeof value) {
     case 'string':
       return JSON.stringify(value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value);

@@ -28,6 +28,16 @@ export function utf8(text: string): Uint8Array {
   return bytes;
 }
 
+/** Returns a copy of the same class. `slice` is not enough: on a Buffer it returns a view. */
+export function copyBytes(bytes: Uint8Array): Uint8Array {
+  return Uint8Array.prototype.slice.call(bytes);
+}
+
+/** Encodes text as UTF-8 and copies bytes, so that the caller may reuse its buffer immediately. */
+export function toOwnBytes(value: string | Uint8Array): Uint8Array {
+  return typeof value === 'string' ? utf8(value) : new Uint8Array(value);
+}
+
 /** A copy in memory of its own: cloning a view of a buffer would clone the whole buffer. */
 export function compactBytes(bytes: Uint8Array): Uint8Array {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
@@ -50,6 +60,14 @@ export function fromUtf8(bytes: Uint8Array): string {
   } catch (cause) {
     throw new DecodeError('text is not valid UTF-8', { cause });
   }
+}
+
+/**
+ * {@link fromUtf8} drops a leading byte order mark, so such a text changes each time it is written and read. It must not enter the replicated state: a
+ * replica that restored a snapshot would differ from the others.
+ */
+export function startsWithByteOrderMark(text: string): boolean {
+  return text.startsWith('\uFEFF');
 }
 
 function isAscii(bytes: Uint8Array): boolean {

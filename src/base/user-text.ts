@@ -20,14 +20,14 @@ export function readUserText(bytes: Uint8Array): string | NoText {
   try {
     // The decoder removes the byte-order mark.
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    if (text.includes('\0')) return { problem: 'holds zero bytes: it is no text file' };
+    if (text.includes('\0')) return { problem: 'contains NUL bytes: it is not a text file' };
     return text.replaceAll(/\r\n?/g, '\n');
   } catch {
     // The bytes are not valid in that encoding.
-    if (encoding !== 'utf-8') return { problem: `begins as ${encoding.toUpperCase()} does, and is cut off or damaged` };
+    if (encoding !== 'utf-8') return { problem: `starts like ${encoding.toUpperCase()}, but is truncated or damaged` };
     const line = lineOfFirstFault(bytes);
     return {
-      problem: `line ${line} is not UTF-8, but probably Windows-1252 or another old encoding: save the file as UTF-8`,
+      problem: `line ${line} is not UTF-8, but probably Windows-1252 or another legacy encoding: save the file as UTF-8`,
     };
   }
 }

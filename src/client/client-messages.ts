@@ -42,16 +42,22 @@ export type NodeNotice = Notice__Output;
 
 /** A Serf query. It goes to the members that pass all filters; without filters, to all. */
 export interface QueryQuestion {
+  /** The name of the query, by which members select a handler. */
   readonly name: string;
+  /** The data of the query. A string is sent as UTF-8. Default: empty. */
   readonly payload?: Uint8Array | string;
+  /** The members that are to respond. Default: all. */
   readonly nodes?: readonly string[];
-  /** Regular expressions (RE2), by tag. */
+  /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** True unless given. */
+  /** Makes each member acknowledge the query, even if it sends no response. Default: true. */
   readonly wantsAck?: boolean;
-  /** 0 to 5. */
+  /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
   readonly relayFactor?: number;
-  /** Serf's default unless given: it grows with the cluster. */
+  /**
+   * How long to collect responses, in milliseconds. Default: as in Serf, `gossipInterval` × `queryTimeoutMult` ×
+   * log10(members + 1).
+   */
   readonly timeoutMs?: number;
 }
 
@@ -62,10 +68,17 @@ export type QueryMessage =
 
 /** Regular expressions (RE2); each must fit the whole value, and all must. */
 export interface MemberQuestion {
+  /** A regular expression (RE2) that must match the whole name. Default: any name. */
   readonly name?: string;
-  /** Of `none`, `alive`, `leaving`, `left`, `failed`. */
+  /**
+   * A regular expression (RE2) that must match the whole status: `none`, `alive`, `leaving`, `left` or `failed`.
+   * Default: any status.
+   */
   readonly status?: string;
-  /** By tag; one that a member does not have counts as empty. */
+  /**
+   * Regular expressions (RE2) that must match the whole values of these tags. A missing tag is treated as empty.
+   * Default: no filter.
+   */
   readonly tags?: Readonly<Record<string, string>>;
 }
 

@@ -4,55 +4,78 @@ import type { Token__Output } from '../gen/funk/v1/Token.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
 
 export interface ConnectOptions {
-  /** How long a call may take, in milliseconds; 10,000 unless given. */
+  /** The timeout of each call, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** How long the connection may take, in milliseconds; 3,000 unless given, and never more than `timeoutMs`. */
+  /** The timeout for connecting, in milliseconds. It never exceeds `timeoutMs`. Default: 3,000. */
   readonly connectTimeoutMs?: number;
-  /** Detects a lost host: a ping every `timeMs`, which must be answered within `timeoutMs`. 10,000 and 3,000 unless given. */
+  /**
+   * Detects a lost host with a ping every `timeMs` milliseconds, which must be answered within `timeoutMs`. Default:
+   * 10,000 and 3,000.
+   */
   readonly keepalive?: { readonly timeMs: number; readonly timeoutMs: number };
-  /** Aborting rejects with its reason; no connection is left behind. */
+  /** Aborts connecting. The call then rejects with the reason of the signal, and leaves no connection open. */
   readonly signal?: AbortSignal;
-  /** For a secured cluster. Without them the connection is not encrypted. */
+  /**
+   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
+   * encrypted.
+   */
   readonly credentials?: ClusterCredentials;
 }
 
-/** What a program shows to the nodes of a secured cluster, and whom it believes. `readCredential` has them of `funkctl login`. */
+/** What a client presents to a secured cluster, and the CAs that it trusts. `readCredential` loads them from `funkctl login`. */
 export interface ClusterCredentials extends ClientMaterial {
-  /** Shown with every call, in place of a certificate. */
+  /** A bearer token that is sent with every call, instead of a certificate. Default: none. */
   readonly token?: string;
-  /** Shown with every call, in place of a token. With it and no authorities, the connection is not encrypted: for a cluster that has users and no certificates. */
+  /**
+   * A user name and password that are sent with every call, instead of a token. With empty `authorities` the connection
+   * is not encrypted, which suits a cluster that has users but no certificates. Default: none.
+   */
   readonly login?: { readonly user: string; readonly password: string };
 }
 
 export interface ManagementCallOptions {
-  /** In milliseconds; that of the connection unless given. */
+  /** The timeout of this call, in milliseconds. Default: the `timeoutMs` of the connection. */
   readonly timeoutMs?: number;
-  /** Aborting rejects with its reason; the request may still take effect. */
+  /** Aborts the call, which then rejects with the reason of the signal. The request may still take effect. */
   readonly signal?: AbortSignal;
 }
 
 export interface TokenQuestion {
-  /** One of both: voter, non-voter or non-member. */
+  /**
+   * Creates a token with which a node joins in this role: `voter`, `non-voter` or `non-member`. Set either this or
+   * `user`. Default: none.
+   */
   readonly nodeRole?: string;
+  /**
+   * Creates a token that logs in as this user, who is created if necessary. Set either this or `nodeRole`. Default:
+   * none.
+   */
   readonly user?: string;
-  /** Granted to the user if it does not have them. */
+  /** The roles to grant to `user`. Default: none. */
   readonly roles?: readonly string[];
+  /** How long the token is valid, in milliseconds. Default: 24 hours. */
   readonly lastsMs?: number;
+  /** Makes the token valid for only one use. Default: false. */
   readonly isForOneUse?: boolean;
 }
 
-/** `roles`: for add, grant and revoke. `password`: for add and password; without it the user has none. */
 export interface UserChange {
+  /** Whether to add or delete the user, grant or revoke roles, or set the password. */
   readonly change: 'add' | 'delete' | 'grant' | 'revoke' | 'password';
+  /** The roles for `add`, `grant` and `revoke`. Default: none. */
   readonly roles?: readonly string[];
+  /** The password for `add` and `password`. Default: the user has no password. */
   readonly password?: string;
 }
 
-/** `key` and `isPrefix`: for grant and revoke, one key or all that begin with it. `allows`: for grant. */
 export interface RoleChange {
+  /** Whether to add or delete the role, or grant or revoke a permission. */
   readonly change: 'add' | 'delete' | 'grant' | 'revoke';
+  /** The key for `grant` and `revoke`. Default: empty, which means all keys if `isPrefix` is set. */
   readonly key?: string;
+  /** Applies the change to all keys that start with `key`. Default: false. */
   readonly isPrefix?: boolean;
+  /** The permission to grant. It is required for `grant`, and has no default. */
   readonly allows?: 'read' | 'write' | 'readWrite';
 }
 
@@ -61,10 +84,14 @@ export interface CreatedToken extends Token__Output {
 }
 
 export interface WatchOptions {
+  /** Ends the iteration, which then throws the reason of the signal. */
   readonly signal?: AbortSignal;
-  /** Maps may come as `shardMapDelta`. False unless given. */
+  /** Allows the node to send shard maps as `shardMapDelta` changes. Default: false. */
   readonly deltas?: boolean;
-  /** With `deltas`: the map that the caller has already. A node that still knows it sends only the changes since. */
+  /**
+   * With `deltas`, the shard map that the caller already has. A node that still knows it sends only the later changes.
+   * Default: none.
+   */
   readonly since?: { readonly version: number; readonly clusterId: string };
 }
 

@@ -17,31 +17,44 @@ export interface ShardStretch {
 
 /** Changes of settings; absent fields stay as they are. */
 export interface ShardSettingsChange {
-  /** Standbys of each shard: 0 to 4. */
+  /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
-  /** The most shards that one new map moves away from live nodes; 0 for no limit. */
+  /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
   readonly moveCap?: number;
-  /** How long a free worker id is not reused, in milliseconds; at most 7 days. */
+  /** How long a released worker id is not reused, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
-  /** 0.01 to 1000; undefined: the node's own setting. */
+  /**
+   * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
+   * unchanged.
+   */
   readonly nodeWeights?: readonly { readonly node: string; readonly weight: number | undefined }[];
-  /** 1 to 1,000,000; 1 is the default. */
+  /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
   readonly shardCosts?: readonly (ShardStretch & { readonly cost: number })[];
+  /** Shard ranges to pin to a node. Default: none. */
   readonly pin?: readonly (ShardStretch & { readonly node: string })[];
+  /** Shard ranges whose pins to remove. Default: none. */
   readonly unpin?: readonly ShardStretch[];
+  /** Shard ranges to keep off a node. Default: none. */
   readonly avoid?: readonly (ShardStretch & { readonly node: string })[];
+  /** The `avoid` rules to remove. Default: none. */
   readonly unavoid?: readonly (ShardStretch & { readonly node: string })[];
-  /** `exclude`: nodes that get no shards; `include` ends that. */
+  /** Nodes that are to get no shards. Default: none. */
   readonly exclude?: readonly string[];
+  /** Excluded nodes that may get shards again. Default: none. */
   readonly include?: readonly string[];
+  /**
+   * Changes the number of shards: `begin` adds the new numbering, `done` drops the old one, and `abort` drops the new
+   * one. Default: no change.
+   */
   readonly resize?: { readonly kind: 'begin'; readonly to: number } | { readonly kind: 'done' | 'abort' };
 }
 
 export interface ShardQuestion {
-  /** Plan as if these nodes were dead. */
+  /** Plans as if these nodes were dead. Default: none. */
   readonly without?: readonly string[];
-  /** Plan as if these nodes had joined. */
+  /** Plans as if these nodes had joined. Default: none. */
   readonly joined?: readonly string[];
+  /** Plans as if the settings had been changed in this way. Default: no change. */
   readonly change?: ShardSettingsChange;
 }
 

@@ -1,5 +1,5 @@
 /** The client of a node's management endpoint, for `funkctl` and for programs that watch or manage a cluster. */
-import { type Metadata, type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
+import type { Metadata, ServiceError } from '@grpc/grpc-js';
 import type { AuditEntry__Output } from '../gen/funk/v1/AuditEntry.ts';
 import type { GetShardMapResponse__Output } from '../gen/funk/v1/GetShardMapResponse.ts';
 import type { ListEndpointsResponse__Output } from '../gen/funk/v1/ListEndpointsResponse.ts';
@@ -16,7 +16,6 @@ import { checkArguments } from '../handle/checked-methods.ts';
 import { address as addressCheck } from '../handle/shared-checks.ts';
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { type Endpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import { connected, ConnectionFailedError } from '../servers/management/channel-ready.ts';
 import { CONNECT_OPTIONS, MANAGEMENT_ARGUMENTS } from './client-arguments.ts';
 import {
   changeOf,
@@ -55,13 +54,12 @@ import {
   type UserChange,
   type WatchOptions,
 } from './client-options.ts';
-import { ClientConnection } from './client-connection.ts';
-import { credentialProblem } from './credential-problem.ts';
+import type { ClientConnection } from './client-connection.ts';
+import { openConnection, readStream, toClientError } from './management-calls.ts';
 import { OperationsClient } from './operations-client.ts';
-import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
-import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline, keepaliveOptions } from '../servers/management/grpc-options.ts';
+import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
+import { deadlineIn } from '../servers/management/grpc-options.ts';
 import type { Protos } from '../servers/management/protos.ts';
-import { FUNK_CODE_KEY } from '../servers/management/status.ts';
 import { type CallableMethod, callUnary } from '../servers/management/unary-call.ts';
 
 /** The port of a management endpoint unless its address names another. */
@@ -78,29 +76,7 @@ export async function connectManagement(
   checkCall({ endpoint: addressCheck, options: CONNECT_OPTIONS }, endpoint, options);
   const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
   if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(noEndpoint(endpoint));
-  options.signal?.throwIfAborted();
-  const { credentials, timeoutMs = 10_000 } = options;
-  const connection = new ClientConnection(parsed, {
-    ...CHANNEL_OPTIONS,
-    ...(options.keepalive && keepaliveOptions(options.keepalive)),
-    credentials,
-    timeoutMs,
-  });
-  const deadline = earlierDeadline(deadlineIn(timeoutMs), deadlineIn(options.connectTimeoutMs ?? 3_000));
-  const onAbort = (): void => connection.close();
-  options.signal?.addEventListener('abort', onAbort, { once: true });
-  try {
-    await connected(connection.client, deadline);
-  } catch (error) {
-    connection.close();
-    options.signal?.throwIfAborted();
-    const hasFailed = error instanceof ConnectionFailedError;
-    const problem = hasFailed ? await credentialProblem(parsed, connection.credentials) : undefined;
-    throw problem ?? new UnreachableError(`nobody answers at ${connection.address}`, { cause: error });
-  } finally {
-    options.signal?.removeEventListener('abort', onAbort);
-  }
-  return new ManagementClient(connection);
+  return new ManagementClient(await openConnection(parsed, options));
 }
 
 /**
@@ -134,7 +110,7 @@ export class ManagementClient implements Disposable {
     options?: ManagementCallOptions,
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
     const { status, yourAddress } = await this.#call(this.#node.GetStatus, {}, options);
-    if (status === null) throw new CallRefusedError({ message: 'an empty answer', status: 'INTERNAL', reason: '' });
+    if (status === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { status: statusOf(status), yourAddress };
   }
 
@@ -159,7 +135,12 @@ export class ManagementClient implements Disposable {
 
   /** Endpoints whose name contains `filter`, of alive members unless `includeInactive`. */
   endpoints(
-    query: { readonly filter?: string; readonly includeInactive?: boolean } = {},
+    query: {
+      /** Lists only endpoints whose name contains this string. Default: all endpoints. */
+      readonly filter?: string;
+      /** Also lists the endpoints of members that are not alive. Default: false. */
+      readonly includeInactive?: boolean;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<ListEndpointsResponse__Output> {
     return this.#call(this.#node.ListEndpoints, query, options);
@@ -167,7 +148,10 @@ export class ManagementClient implements Disposable {
 
   /** The active shard map; `map` is null before the first one. `ownersOnly` leaves out the list of shards. */
   shardMap(
-    query: { readonly ownersOnly?: boolean } = {},
+    query: {
+      /** Returns only the owners, without the list of shards. Default: false. */
+      readonly ownersOnly?: boolean;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<GetShardMapResponse__Output> {
     return this.#call(this.#node.GetShardMap, query, options);
@@ -193,7 +177,7 @@ export class ManagementClient implements Disposable {
   ): Promise<{ readonly leaderId: string; readonly settings: ShardSettingsAnswer }> {
     const request = { change: changeMessage(change) };
     const { leaderId, settings } = await this.#call(this.#node.ConfigureShards, request, options);
-    if (settings === null) throw new CallRefusedError({ message: 'an empty answer', status: 'INTERNAL', reason: '' });
+    if (settings === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { leaderId, settings };
   }
 
@@ -221,12 +205,22 @@ export class ManagementClient implements Disposable {
    * Moves the shards of this node, or of `node`, to others. Resolves with its id when they are gone, which may take long: set `timeoutMs`. The node
    * gets no shards until `undrain` or its next start, also when the call is aborted or times out.
    */
-  async drain(options: ManagementCallOptions & { readonly node?: string } = {}): Promise<string> {
+  async drain(
+    options: ManagementCallOptions & {
+      /** The id of the node. Default: the node to which the client is connected. */
+      readonly node?: string;
+    } = {},
+  ): Promise<string> {
     return (await this.#call(this.#node.Drain, { nodeId: options.node ?? '' }, options)).nodeId;
   }
 
   /** Takes a drain back. Resolves with the id of the node. */
-  async undrain(options: ManagementCallOptions & { readonly node?: string } = {}): Promise<string> {
+  async undrain(
+    options: ManagementCallOptions & {
+      /** The id of the node. Default: the node to which the client is connected. */
+      readonly node?: string;
+    } = {},
+  ): Promise<string> {
     return (await this.#call(this.#node.Undrain, { nodeId: options.node ?? '' }, options)).nodeId;
   }
 
@@ -236,7 +230,14 @@ export class ManagementClient implements Disposable {
    * when the node is back and healthy, or when its lease (`leaseMs`, 300,000 unless given) is over.
    */
   takeRestartPermit(
-    permit: { readonly holder?: string; readonly node?: string; readonly leaseMs?: number } = {},
+    permit: {
+      /** A name of 1 to 64 bytes, which is also needed to release the permit. Default: the id of `node`. */
+      readonly holder?: string;
+      /** The id of the node to restart. Default: the node to which the client is connected. */
+      readonly node?: string;
+      /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. Default: 300,000. */
+      readonly leaseMs?: number;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<TakeRestartPermitResponse__Output> {
     const { holder = '', node = '', leaseMs = 0 } = permit;
@@ -267,7 +268,12 @@ export class ManagementClient implements Disposable {
    */
   keys(
     operation: KeyOperation,
-    query: { readonly key?: string; readonly relayFactor?: number } = {},
+    query: {
+      /** The gossip key in base64, which every operation except `list` requires. Default: none. */
+      readonly key?: string;
+      /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
+      readonly relayFactor?: number;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<KeysAnswer> {
     return this.#call(this.#node.ManageKeys, { operation, ...query }, options);
@@ -297,7 +303,12 @@ export class ManagementClient implements Disposable {
     {
       payload = EMPTY_BYTES,
       coalesce = true,
-    }: { readonly payload?: Uint8Array | string; readonly coalesce?: boolean } = {},
+    }: {
+      /** The data of the event. A string is sent as UTF-8. Default: empty. */
+      readonly payload?: Uint8Array | string;
+      /** Allows receivers to drop the event in favor of a newer one with the same name. Default: true. */
+      readonly coalesce?: boolean;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<void> {
     await this.#call(this.#node.SendEvent, { name, payload: payloadOf(payload), coalesce }, options);
@@ -306,7 +317,12 @@ export class ManagementClient implements Disposable {
   /** Declares a failed member to have left; with `prune` it is removed from the member lists. */
   async forceLeave(
     name: string,
-    { prune = false }: { readonly prune?: boolean } = {},
+    {
+      prune = false,
+    }: {
+      /** Also removes the member from the member lists immediately. Default: false. */
+      readonly prune?: boolean;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<void> {
     await this.#call(this.#node.ForceLeave, { name, prune }, options);
@@ -318,7 +334,10 @@ export class ManagementClient implements Disposable {
    */
   async *query(
     question: QueryQuestion,
-    options: { readonly signal?: AbortSignal } = {},
+    options: {
+      /** Ends the iteration, which then throws the reason of the signal. */
+      readonly signal?: AbortSignal;
+    } = {},
   ): AsyncGenerator<QueryMessage, void, undefined> {
     for await (const message of this.#stream(this.#node.Query, questionMessage(question), options)) {
       const answer = queryMessageOf(message);
@@ -330,7 +349,12 @@ export class ManagementClient implements Disposable {
    * The bytes of a backup file in order: the replicated state as this node has applied it. Complete only when the loop ends by itself;
    * `verifyBackup` of `funknode/offline` checks the file. Throws CallRefusedError when the node has no state.
    */
-  async *backup(options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Uint8Array, void, undefined> {
+  async *backup(
+    options: {
+      /** Ends the iteration, which then throws the reason of the signal. */
+      readonly signal?: AbortSignal;
+    } = {},
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const { piece } of this.#stream(this.#node.Backup, {}, options)) yield piece;
   }
 
@@ -347,7 +371,7 @@ export class ManagementClient implements Disposable {
     const { nodeRole = '', user = '', roles = [], lastsMs = 0, isForOneUse = false } = token;
     const request = { nodeRole, user, roles: [...roles], lastsMs, isForOneUse };
     const { token: text, created } = await this.#call(this.#security.CreateToken, request, options);
-    if (created === null) throw new CallRefusedError({ message: 'an empty answer', status: 'INTERNAL', reason: '' });
+    if (created === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { ...created, token: text };
   }
 
@@ -359,7 +383,8 @@ export class ManagementClient implements Disposable {
   /** Who has a certificate by this token keeps that. */
   async revokeToken(id: string, options?: ManagementCallOptions): Promise<void> {
     // The node would end all of them.
-    if (id === '') throw new CallRefusedError({ message: 'no token is named', status: 'INVALID_ARGUMENT', reason: '' });
+    if (id === '')
+      throw new CallRefusedError({ message: 'no token was specified', status: 'INVALID_ARGUMENT', reason: '' });
     await this.#call(this.#security.RevokeTokens, { id }, options);
   }
 
@@ -395,7 +420,15 @@ export class ManagementClient implements Disposable {
    * the wanted one, and nobody is waited for.
    */
   exchangeAuthority(
-    { exchange = '', dropsFormer = false }: { readonly exchange?: string; readonly dropsFormer?: boolean } = {},
+    {
+      exchange = '',
+      dropsFormer = false,
+    }: {
+      /** The id of the rotation, from the response to the first call. Default: none, for the first call. */
+      readonly exchange?: string;
+      /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
+      readonly dropsFormer?: boolean;
+    } = {},
     options?: ManagementCallOptions,
   ): Promise<ExchangeAuthorityResponse__Output> {
     return this.#call(this.#security.ExchangeAuthority, { exchange, dropsFormer }, options);
@@ -434,27 +467,12 @@ export class ManagementClient implements Disposable {
     return shownMetadata(this.#connection.credentials);
   }
 
-  async *#stream<Request, Response>(
-    { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
+  #stream<Request, Response>(
+    method: CallableMethod<Request, Response>,
     request: Request,
-    { signal }: { readonly signal?: AbortSignal },
+    { signal }: ManagementCallOptions,
   ): AsyncGenerator<Response, void, undefined> {
-    signal?.throwIfAborted();
-    const { client } = this.#connection;
-    const stream = client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, this.#metadata);
-    // Leaving the loop cancels the call, which then emits an error that nobody reads.
-    stream.on('error', () => undefined);
-    const onAbort = (): void => stream.cancel();
-    signal?.addEventListener('abort', onAbort, { once: true });
-    try {
-      for await (const message of stream) yield message as Response;
-    } catch (error) {
-      signal?.throwIfAborted();
-      throw errorOf(error as ServiceError, this.address);
-    } finally {
-      signal?.removeEventListener('abort', onAbort);
-      stream.cancel();
-    }
+    return readStream(this.#connection, method, request, signal);
   }
 
   #call<Request, Response>(
@@ -466,28 +484,8 @@ export class ManagementClient implements Disposable {
       deadline: deadlineIn(timeoutMs),
       signal,
       metadata: this.#metadata,
-      errorOf: (error: ServiceError) => errorOf(error, this.address),
+      errorOf: (error: ServiceError) => toClientError(error, this.address),
     };
     return this.#connection.explained(callUnary(this.#connection.client, method, request, terms));
   }
-}
-
-function errorOf(error: ServiceError, address: string): Error {
-  const reason = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
-  switch (error.code) {
-    case grpcStatus.DEADLINE_EXCEEDED:
-      return new TimedOutError(reason === '' ? `${address} did not answer in time` : error.details);
-    case grpcStatus.UNAVAILABLE:
-      if (reason === '') return new UnreachableError(`the connection to ${address} was lost: ${error.details}`);
-      if (reason === 'FUNK_STOPPED') return new UnreachableError(`${address}: ${error.details}`);
-      break;
-    case grpcStatus.UNIMPLEMENTED:
-      return new CallRefusedError({
-        message: `${address} is no funknode, or an older one`,
-        status: 'UNIMPLEMENTED',
-        reason,
-      });
-    default:
-  }
-  return new CallRefusedError({ message: error.details, status: grpcStatus[error.code] ?? 'UNKNOWN', reason });
 }

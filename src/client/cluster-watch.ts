@@ -185,7 +185,7 @@ export class ClusterWatch implements ClusterSource {
   #checkCluster({ status }: WatchedCluster): void {
     const wanted = this.#options.clusterName ?? this.#picture?.clusterName;
     if (status === undefined || wanted === undefined || status.clusterName === wanted) return;
-    throw new WrongClusterError(`${status.nodeId} is of cluster "${status.clusterName}", not "${wanted}"`);
+    throw new WrongClusterError(`${status.nodeId} belongs to cluster "${status.clusterName}", not "${wanted}"`);
   }
 
   #pause(ms: number): Promise<void> {
@@ -225,10 +225,7 @@ class WatchTimers {
   /** A node that knows little is kept when there is no other. */
   onStatus({ isUseless: useless, hasOthers }: { readonly isUseless: boolean; readonly hasOthers: boolean }): void {
     if (useless && hasOthers) {
-      this.#useless ??= setTimeout(
-        () => this.#end(new Error('the node knows no leader, or keeps no shard map')),
-        LEADERLESS_MS,
-      );
+      this.#useless ??= setTimeout(() => this.#end(new Error('the node has no leader or no shard map')), LEADERLESS_MS);
       return;
     }
     clearTimeout(this.#useless);

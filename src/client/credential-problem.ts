@@ -6,6 +6,7 @@ import { clockProblem, shownNode } from '../io/tls/shown-authority.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
+import { shellWord } from '../model/printed-text.ts';
 
 const LOOK_MS = 2_000;
 
@@ -17,23 +18,31 @@ export async function credentialProblem(
   const { authorities = [], certificate, domain } = credentials ?? {};
   if (authorities.length > 0 && domain === undefined) return undefined;
   const where = 'path' in (credentials ?? {}) ? ` in ${String((credentials as { path?: unknown }).path)}` : '';
-  const again = `log in again with "funkctl --endpoint ${formatEndpoint(at)} login" and a new token`;
+  const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
   const shown = await shownNode(at, AbortSignal.timeout(LOOK_MS)).catch(() => undefined);
   if (domain === undefined && shown !== undefined)
     return refused(
-      `${formatEndpoint(at)} is a node of a secured cluster, and the client has no credentials: give it those of readCredential(FILE), where FILE is what "funkctl login" has written`,
+      `${formatEndpoint(at)} belongs to a secured cluster, but the client has no credentials: ` +
+        'pass readCredential(FILE), where FILE is the file written by "funkctl login"',
     );
   if (shown === undefined || shown.domain !== domain) return undefined;
   const isKnown = shown.chain.some((one) => authorities.includes(one) || signerOf(one, authorities) !== undefined);
   if (!isKnown)
     return refused(
-      `the cluster has exchanged its certificate authority, and the credential${where} is of the former one: ${again}`,
+      'the cluster has rotated its certificate authority, and the ' +
+        `credential${where} was issued by the previous CA: ${again}`,
     );
   const now = new SystemClock().wall();
   const late = clockProblem(new X509Certificate(shown.chain[0] ?? ''), formatEndpoint(at), now);
   if (late !== undefined) return refused(late);
-  const hasEnded = certificate !== undefined && Date.parse(new X509Certificate(certificate).validTo) < now;
-  return hasEnded ? refused(`the certificate${where} has ended: ${again}`) : undefined;
+  if (certificate === undefined) return undefined;
+  const { validFrom, validTo } = new X509Certificate(certificate);
+  if (now < Date.parse(validFrom))
+    return refused(
+      `the certificate${where} is not valid before ${validFrom}, because a clock was ahead when ` +
+        `it was issued: ${again}, or run "funknode recover admin" on a voter`,
+    );
+  return Date.parse(validTo) < now ? refused(`the certificate${where} has expired: ${again}`) : undefined;
 }
 
 function refused(message: string): CallRefusedError {

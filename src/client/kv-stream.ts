@@ -20,14 +20,20 @@ import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
-import { KV_CHANNEL_OPTIONS } from '../servers/management/grpc-options.ts';
+import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../servers/management/grpc-options.ts';
 import { doneOf } from '../servers/management/kv-replies.ts';
 import { askOf } from '../servers/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../servers/management/status.ts';
 import { loadProtos, type Protos } from '../servers/management/protos.ts';
 
+/** The tag of a protobuf field and its longest number. */
+const FIELD_BYTES_MAX = 12;
+
 export interface ConnectKvOptions {
-  /** For a secured cluster. */
+  /**
+   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
+   * encrypted.
+   */
   readonly credentials?: ClusterCredentials;
 }
 
@@ -75,8 +81,8 @@ class KvStream implements Disposable {
       const id = this.#lastId;
       const timer = setTimeout(() => {
         connection.waiting.delete(id);
-        reject(new TimedOutError(`${connection.address} did not answer in time`));
-        this.#leave(connection, 'a request was not answered in time');
+        reject(new TimedOutError(`${connection.address} did not respond in time`));
+        this.#leave(connection, 'a request timed out');
       }, timeoutMs);
       connection.waiting.set(id, { resolve, reject, timer });
       connection.asks.push({ ...askOf(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
@@ -115,7 +121,7 @@ class KvStream implements Disposable {
     });
     stream.on('error', (error: ServiceError) => void this.#onError(connection, error));
     // It follows an error, too.
-    stream.on('end', () => connection.hasFailed || this.#leave(connection, 'the node has ended the stream'));
+    stream.on('end', () => connection.hasFailed || this.#leave(connection, 'the node closed the stream'));
     return connection;
   }
 
@@ -157,7 +163,25 @@ function flush(connection: Connection): void {
   const { asks, hasFailed } = connection;
   if (asks.length === 0 || hasFailed) return;
   connection.asks = [];
-  connection.stream.write({ asks });
+  writeAsks(connection.stream, asks);
+}
+
+/** Halves a batch until each message is well below the server's limit. Several large values in one tick would exceed it. */
+function writeAsks(stream: Stream, asks: AskMessage[]): void {
+  const half = asks.length >> 1;
+  if (half === 0 || asks.reduce((sum, ask) => sum + estimateBytes(ask), 0) <= REQUEST_BYTES_MAX / 2) {
+    stream.write({ asks });
+    return;
+  }
+  writeAsks(stream, asks.slice(0, half));
+  writeAsks(stream, asks.slice(half));
+}
+
+/** An upper bound of the encoded size of a message or field. */
+function estimateBytes(value: unknown): number {
+  if (value instanceof Uint8Array || typeof value === 'string') return FIELD_BYTES_MAX + value.length;
+  if (typeof value !== 'object' || value === null) return FIELD_BYTES_MAX;
+  return Object.values(value).reduce((sum: number, part) => sum + estimateBytes(part), FIELD_BYTES_MAX);
 }
 
 function onAnswer({ waiting, address }: Connection, answer: KvTold__Output): void {
@@ -168,7 +192,7 @@ function onAnswer({ waiting, address }: Connection, answer: KvTold__Output): voi
   const done = doneOf(answer);
   if (done !== undefined) open.resolve(done);
   else if (answer.error) open.reject(errorOf(answer.error.code, answer.error.message));
-  else open.reject(new CallRefusedError({ message: `${address} gave no answer`, status: 'INTERNAL', reason: '' }));
+  else open.reject(new CallRefusedError({ message: `${address} sent no response`, status: 'INTERNAL', reason: '' }));
 }
 
 function errorOf(code: string, message: string): Error {
@@ -191,7 +215,7 @@ export function connectKv(
     if (one === undefined || one.port === 0) throw new InvalidEndpointError(noEndpoint(endpoint));
     return one;
   });
-  if (parsed.length === 0) throw new InvalidEndpointError('no endpoint is named');
+  if (parsed.length === 0) throw new InvalidEndpointError('no endpoint was specified');
   const stream = new KvStream(parsed, options.credentials);
   return new KvClient(
     (request, options) => stream.ask(request, options),

@@ -15,7 +15,7 @@ import { InvalidEndpointError } from './client-errors.ts';
 const A_PERSON = { nodeId: '', hosts: [], clusterName: '' };
 
 export interface LoginOptions {
-  /** Aborting rejects with its reason. */
+  /** Aborts the call, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal;
 }
 

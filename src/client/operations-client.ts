@@ -10,11 +10,14 @@ import { CALL_OPTIONS } from './client-arguments.ts';
 import type { ManagementCallOptions } from './client-options.ts';
 
 export interface EventQuestion {
-  /** How far back, in milliseconds; all that is kept unless given. */
+  /** How far back to look, in milliseconds. Default: all retained events. */
   readonly sinceMs?: number;
-  /** `member`, `leader`, `map`, `command`, `refusal`, `voters`, `node`, `warning`; all unless given. */
+  /**
+   * The kinds of events to return: `member`, `leader`, `map`, `command`, `refusal`, `voters`, `node` or `warning`.
+   * Default: all.
+   */
   readonly kinds?: readonly string[];
-  /** The newest of them; 1,000 unless given, 10,000 at most. */
+  /** Returns only this many of the newest events, at most 10,000. Default: 1,000. */
   readonly limit?: number;
 }
 
@@ -57,7 +60,18 @@ export class OperationsClient {
    * replaces its pause. Resolves with the leader's id.
    */
   async pause(
-    { holder, reason, forMs }: { readonly holder: string; readonly reason: string; readonly forMs: number },
+    {
+      holder,
+      reason,
+      forMs,
+    }: {
+      /** A name of 1 to 64 bytes, which is also needed to resume. */
+      readonly holder: string;
+      /** Why moves are paused, for other operators. */
+      readonly reason: string;
+      /** How long the pause lasts, in milliseconds, from 1 second to 7 days. */
+      readonly forMs: number;
+    },
     options?: ManagementCallOptions,
   ): Promise<string> {
     return (await this.#call(this.#methods.Pause, { holder, reason, forMs }, options)).leaderId;

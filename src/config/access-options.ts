@@ -11,15 +11,15 @@ export interface AccessValues {
 export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
   auditFile: option(matching(/^.+$/).optional(), {
     group: 'Monitoring',
-    text: 'where users are enforced: write who asked for what, and what was refused, into this file, one line of JSON each',
+    text: 'when authentication is enforced, write an audit log to this file: one JSON line, with the caller, for each denied request and each request that changes the cluster, its nodes or its users',
     expected: 'a file',
     valueName: 'file',
-    fallback: 'the log of the node',
+    fallback: "the node's log",
   }),
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',
-    text: 'a public name under which browsers may open the console without TLS, such as that of a proxy; addresses and names of private networks need none',
-    expected: 'a name such as ops.example.com, without scheme and port, with commas between several',
+    text: "public host name, such as a proxy's, under which browsers may open the console without TLS; not needed for IP addresses or private network names",
+    expected: 'a host name such as ops.example.com, without scheme or port, or a comma-separated list',
     valueName: 'name',
     fallback: 'none',
     isRepeatable: true,

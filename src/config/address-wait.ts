@@ -66,7 +66,7 @@ export async function withAddress(config: NodeConfig, wait: AddressWait): Promis
       if (chosenBy === 'loopback') {
         const outcome = `this node uses ${address} until that changes, and no other machine can reach it`;
         tell(`${look.lacks}: ${outcome}${look.advice ?? ''}`);
-      } else if (loggedAt > 0) tell(`${name} has the address ${address} now: this node starts there`);
+      } else if (loggedAt > 0) tell(`${name} now has the address ${address}: this node starts on it`);
       return standingOn(config, look.chosen);
     }
     if (performance.now() - loggedAt >= LOG_EVERY_MS) {
@@ -92,8 +92,8 @@ function lookFor({ wantedInterface: option, networksAllowed }: NodeConfig, host:
   if (option === undefined) {
     const best = candidates(host).find(({ address }) => isAllowed(address, networksAllowed));
     const cards = waitingCards(host).join(', ');
-    const lacks = cards === '' ? 'this machine has no network card' : cards;
-    if (best === undefined) return { lacks: `${lacks}, and no address in the networks allowed` };
+    const lacks = cards === '' ? 'this machine has no network interface' : cards;
+    if (best === undefined) return { lacks: `${lacks}, and no address in the allowed networks` };
     if (cards === '') return { chosen: withoutRank(best), lacks };
     if (isOnCard(best) || isLate) return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
     return { lacks, plan: (leftS) => `this node starts as soon as that changes, or in ${leftS} s on ${best.address}` };

@@ -6,7 +6,8 @@
  * - in the first minute, and while the node is on another interface than its first one, it takes a better address (IPv4 over IPv6, a card over a tunnel);
  * - a node that finds no cluster moves once to the interface on which mDNS finds one.
  */
-import { isIP, isIPv6 } from 'node:net';
+import { isIP } from 'node:net';
+import { isIPv6Address } from '../base/ip-family.ts';
 import { networkInterfaces } from 'node:os';
 import type { NodeConfig } from './node-config.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
@@ -75,11 +76,16 @@ export class AddressWatch implements AsyncDisposable {
     if (found === undefined) return false;
     this.#isSettled = true;
     this.#home = found.name;
-    const going = this.#moveTo(found, `the cluster is heard on ${found.name}, where this machine is ${address}`);
+    const going = this.#moveTo(
+      found,
+      `the cluster was discovered on ${found.name}, where this machine has the address ${address}`,
+    );
     const ended = going.then(
       () => true,
       (error: Error) => {
-        this.#host.tell(`the cluster is heard on ${found.name}, but the node cannot move there: ${error.message}`);
+        this.#host.tell(
+          `the cluster was discovered on ${found.name}, but the node cannot move there: ${error.message}`,
+        );
         return false;
       },
     );
@@ -114,7 +120,7 @@ export class AddressWatch implements AsyncDisposable {
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
       if (text !== this.#failure)
-        this.#host.tell(`this node cannot listen at its new address yet, and tries again every second: ${text}`);
+        this.#host.tell(`this node cannot listen on its new address yet, and retries every second: ${text}`);
       this.#failure = text;
     }
   }
@@ -136,7 +142,7 @@ export class AddressWatch implements AsyncDisposable {
     } else if (!this.#isLossTold && now > this.#lostAt) {
       // While a DHCP lease is renewed, the address may be missing for an instant.
       this.#isLossTold = true;
-      const text = `${name ?? 'this machine'} has lost the address ${address}: this node is cut off until there is one`;
+      const text = `${name ?? 'this machine'} has lost the address ${address}: this node is unreachable until it has an address`;
       this.#host.tell(text);
       this.#host.cutOff(text);
     }
@@ -167,7 +173,7 @@ export class AddressWatch implements AsyncDisposable {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
     const open = option === undefined ? this.#open(host) : namedAddress(option, host);
-    const same = open.find((found) => found.name === name && isIPv6(found.address) === isIPv6(address));
+    const same = open.find((found) => found.name === name && isIPv6Address(found.address) === isIPv6Address(address));
     return same ?? (lostMs >= ELSEWHERE_AFTER_MS ? open[0] : undefined);
   }
 
@@ -176,7 +182,7 @@ export class AddressWatch implements AsyncDisposable {
     const { wantedInterface: option } = this.#config;
     if (option !== undefined) {
       const [named] = namedAddress(option, host);
-      return named !== undefined && isIPv6(address) && !isIPv6(named.address) ? named : undefined;
+      return named !== undefined && isIPv6Address(address) && !isIPv6Address(named.address) ? named : undefined;
     }
     const isAway = name !== this.#home;
     if (!isSettling && !isAway && chosenBy !== 'loopback') return undefined;

@@ -14,27 +14,27 @@ export interface ClientValues {
 
 export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   clientEndpoint: endpointOption(bindEndpoint().optional(), {
-    text: 'listen address for clients of etcd: gRPC, and HTTP with JSON',
+    text: 'listen address for etcd clients (gRPC, and JSON over HTTP)',
     expected: 'host:port or :port, or one URL http://host:port',
-    fallback: 'the interface, port 2379 or any free one',
+    fallback: 'port 2379 on the interface, or any free port',
     alias: 'listen-client-urls',
   }),
   clientEndpointAdvertise: endpointOption(advertisedEndpoint().optional(), {
-    text: 'address at which others reach the etcd endpoint, if it is not the listen address (NAT, containers)',
+    text: 'advertised address of the etcd endpoint, if it differs from the listen address (NAT, containers)',
     expected: 'host:port or host, or one URL http://host:port',
     fallback: 'the listen address',
     alias: 'advertise-client-urls',
   }),
   quotaBackendBytes: option(whole(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',
-    text: 'limit for keys and values together, the same on all nodes: a write beyond it is refused until keys are deleted; 0: as much as the store takes, 512 MiB',
+    text: "maximum total size of keys and values; use the same value on all nodes. Writes that exceed it are rejected until keys are deleted; 0 means the store's limit of 512 MiB",
     expected: 'a whole number of bytes',
     valueName: 'bytes',
     fallback: '0',
   }),
   clusterRequestTimeout: durationOption([100, 600_000], 4_000, {
     group: 'Data',
-    text: 'how long this node holds a request for keys and values while the cluster has no leader, before it fails',
+    text: 'how long a key-value request waits for the cluster to have a leader before it fails',
   }),
 };
 

@@ -1,4 +1,5 @@
 /** Derives the settings of `core/` from those of the node. */
+import { getHeapStatistics } from 'node:v8';
 import type { ClusterConfig } from '../core/cluster/config.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../core/liveness/config.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
@@ -10,8 +11,12 @@ import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig } from '../core/sharding/config.ts';
-import { foundersOf } from './founding-options.ts';
+import { declaredVotersMin, foundersOf } from './founding-options.ts';
 import { readGossipKeys } from './gossip-keys.ts';
+import { mayRunStandIns } from './stand-in-config.ts';
+
+/** The heap that is reserved for each key of a result, which exists in several forms on its way to the caller. */
+const HEAP_BYTES_PER_KEY = 2_048;
 
 /** @throws {ConfigError} when the keyring file cannot be used any more. */
 export function clusterConfigOf(
@@ -50,12 +55,15 @@ export function clusterConfigOf(
     seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers },
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
+    votersMin: declaredVotersMin(config),
     leaderPriority: config.leaderPriority,
     hasLeaseReads: config.leaseReads,
     quotaBytes: config.quotaBackendBytes === 0 ? undefined : config.quotaBackendBytes,
+    resultKeysMax: Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_KEY),
     requestPatienceMs: config.clusterRequestTimeout,
     ownsShards: config.wantsShards,
     isDirectoryLocked: !config.inMemory && config.kind === 'voter',
+    hasStandIns: mayRunStandIns(config),
     serf: serfConfig(
       {
         ...config.tuning.serf,

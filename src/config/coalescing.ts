@@ -12,20 +12,17 @@ export interface CoalescingValues {
 
 /** Defaults of the Serf agent. */
 export const COALESCING_OPTIONS: OptionTable<CoalescingValues> = {
-  coalescePeriod: period(
-    3_000,
-    'longest time to collect member events into one batch for event handlers and RPC clients',
-  ),
-  quiescentPeriod: period(1_000, 'deliver the batch early when no member event has come for this long'),
-  userCoalescePeriod: period(3_000, 'longest time to collect user events into one batch, if they allow it'),
-  userQuiescentPeriod: period(1_000, 'deliver the batch early when no such user event has come for this long'),
+  coalescePeriod: period(3_000, 'maximum time to batch member events for event handlers and RPC clients'),
+  quiescentPeriod: period(1_000, 'deliver the batch early when no member event has arrived for this long'),
+  userCoalescePeriod: period(3_000, 'maximum time to batch user events that allow coalescing'),
+  userQuiescentPeriod: period(1_000, 'deliver the batch early when no coalescing user event has arrived for this long'),
 };
 
 function period(usualMs: number, text: string): Option<number> {
   return durationOption([0, 3_600_000], usualMs, {
     group: 'Monitoring',
     isAdvanced: true,
-    text: `${text}; 0ms: no batches`,
+    text: `${text}; 0ms disables batching`,
   });
 }
 

@@ -13,7 +13,7 @@ export class ConfigError extends FunkError {
     super(
       problems.length === 1
         ? (problems[0] as string)
-        : `${problems.length} settings are wrong:\n${problems.join('\n')}`,
+        : `${problems.length} settings are invalid:\n${problems.join('\n')}`,
     );
     this.problems = problems;
   }
@@ -24,23 +24,23 @@ export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): str
   if (config.zeroconf || config.join.length > 0 || config.isSeed || config.etcd !== undefined) return undefined;
   if (config.secure || config.initialCluster.size > 0) return undefined;
   if (config.token !== undefined)
-    return 'to join by --token, give --join host:port of any node of the cluster, or --zeroconf';
-  if (config.kind !== 'voter') return `a ${config.kind} needs a cluster to join: give --zeroconf or --join host:port`;
+    return '--token requires --join host:port with the address of any node in the cluster, or --zeroconf';
+  if (config.kind !== 'voter') return `a ${config.kind} needs a cluster to join: use --zeroconf or --join host:port`;
   if (config.bootstrap || config.bootstrapExpect !== undefined) return undefined;
   const [where, advice] =
     dataDir === undefined
       ? ['this node has no data', '']
-      : [`the data directory ${dataDir} is empty`, 'if this node had data, check that its disk is mounted; else '];
+      : [`the data directory ${dataDir} is empty`, 'if this node had data, check that its disk is mounted; otherwise '];
   return (
     `${where}, and no option names a cluster to join or create: ${advice}` +
-    'give --zeroconf, --join host:port, --initial-cluster, --bootstrap (on exactly one node) or --bootstrap-expect N'
+    'use --zeroconf, --join host:port, --initial-cluster, --bootstrap (on exactly one node) or --bootstrap-expect N'
   );
 }
 
 /** In a secured cluster the RPC of the Serf agent asks for its key on loopback, too; undefined when it does, or is off. */
 export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
   if (serfRpc === undefined || serfRpc.authKey !== undefined) return undefined;
-  return 'serf-rpc-addr: whoever reaches it controls the node, and this cluster is secured: set serf-rpc-auth, or leave both out';
+  return 'serf-rpc-addr: anyone who can reach it controls the node, and this cluster is secured: set serf-rpc-auth, or remove serf-rpc-addr';
 }
 
 /** A node that has been part of a Raft cluster cannot continue it in etcd; undefined when log and settings agree. */

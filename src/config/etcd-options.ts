@@ -28,8 +28,8 @@ export interface EtcdConfig {
 export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   etcdEndpoints: option(httpAddresses().default([]), {
     group: 'Standalone etcd',
-    text: 'elect the leader and store the shard map in this etcd instead of by Raft; set the same on all nodes of the cluster',
-    expected: 'http://host:port or https://host:port, with commas between several',
+    text: 'use this etcd instead of Raft to elect the leader and store the shard map; use the same value on all nodes',
+    expected: 'http://host:port or https://host:port, or a comma-separated list',
     valueName: 'url',
     fallback: 'the nodes run Raft themselves',
     isRepeatable: true,
@@ -37,20 +37,20 @@ export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   etcdPrefix: option(matching(/^\/?[A-Za-z0-9._-]+(\/[A-Za-z0-9._-]+)*$/).optional(), {
     group: 'Standalone etcd',
     text: 'prefix of all keys that the cluster writes',
-    expected: 'letters, digits, ".", "_" and "-", with "/" between',
+    expected: 'a path of letters, digits, ".", "_" and "-", separated by "/"',
     valueName: 'key',
     fallback: '/funknode/<cluster name>',
   }),
   etcdLease: durationOption([2_000, 60_000], 3_000, {
     group: 'Standalone etcd',
-    text: 'TTL of the leader in etcd, in whole seconds: after a leader has died, no other is elected for this long',
+    text: "TTL of the leader's etcd lease, in whole seconds; after the leader fails, no new leader is elected for this long",
   }),
   etcdCaFile: fileOption(
-    'CA certificates to verify the etcd servers with, in PEM',
-    'those of the system and of Node.js',
+    'CA certificates for verifying the etcd servers, in PEM format',
+    'the CAs of the system and of Node.js',
   ),
-  etcdCertFile: fileOption('client certificate to show to etcd, in PEM', 'none'),
-  etcdKeyFile: fileOption('private key of the client certificate, in PEM', 'none'),
+  etcdCertFile: fileOption('client certificate to present to etcd, in PEM format', 'none'),
+  etcdKeyFile: fileOption('private key of the client certificate, in PEM format', 'none'),
 };
 
 function fileOption(text: string, fallback: string): Option<string | undefined> {
@@ -82,22 +82,22 @@ export function etcdProblems(
     // A non-member uses no etcd, but may share the settings of the cluster's other nodes.
     if (values.etcdEndpoints.length > 0) return [];
     const idle = (['etcdPrefix', 'etcdCaFile', 'etcdCertFile', 'etcdKeyFile'] as const).filter((key) => values[key]);
-    return idle.map((key) => `${placeOf(key)}: needs ${endpoints}`);
+    return idle.map((key) => `${placeOf(key)}: requires ${endpoints}`);
   }
-  const problems = (['bootstrap', 'bootstrapExpect', 'leaseReads'] as const)
+  const problems = (['bootstrap', 'bootstrapExpect', 'minVoters', 'leaseReads'] as const)
     .filter((key) => values[key])
     .map(
       (key) =>
-        `${placeOf(key)}: not together with ${endpoints}, where the first node creates the cluster and no node votes`,
+        `${placeOf(key)}: cannot be used with ${endpoints}, where the first node creates the cluster and no node votes`,
     );
   if (values.etcdLease % 1_000 !== 0)
-    problems.push(`${placeOf('etcdLease')}: ${values.etcdLease} ms; etcd takes whole seconds only`);
+    problems.push(`${placeOf('etcdLease')}: ${values.etcdLease} ms; etcd supports only whole seconds`);
   if ((values.etcdCertFile === undefined) !== (values.etcdKeyFile === undefined))
-    problems.push(`${placeOf('etcdCertFile')} and ${placeOf('etcdKeyFile')}: give both or neither`);
+    problems.push(`${placeOf('etcdCertFile')} and ${placeOf('etcdKeyFile')}: set both or neither`);
   const isPlain = values.etcdEndpoints.some((endpoint) => endpoint.startsWith('http:'));
   if (isPlain && values.etcdEndpoints.some((endpoint) => endpoint.startsWith('https:')))
-    problems.push(`${endpoints}: use http for all or https for all`);
+    problems.push(`${endpoints}: use either http or https for all endpoints`);
   else if (isPlain && (values.etcdCaFile ?? values.etcdCertFile) !== undefined)
-    problems.push(`${placeOf('etcdCaFile')}: only for https endpoints`);
+    problems.push(`${placeOf('etcdCaFile')}: requires https endpoints`);
   return problems;
 }

@@ -1,17 +1,18 @@
-/** Options that name the nodes which create a cluster together, as etcd and Easegress have them. */
+/** Options that declare the size of a cluster, and name the nodes that create it together as etcd and Easegress do. */
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';
 import { isLoopback } from './host-interface.ts';
 import type { NodeConfig, NodeOptions } from './node-config.ts';
 import { option, type OptionTable, switchOption } from './option.ts';
 import type { OptionKey, OptionValues } from './option-table.ts';
-import { choice, namedUrls } from './option-values.ts';
+import { choice, namedUrls, whole } from './option-values.ts';
 
 export interface FoundingValues {
   /** The URL of the Raft endpoint of each founder, by its node id; empty when none is named. */
   readonly initialCluster: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
   readonly useStandaloneEtcd: boolean;
+  readonly minVoters: number | undefined;
 }
 
 /** Options of the library for {@link FoundingValues}. */
@@ -21,35 +22,49 @@ export interface FoundingOptions {
    * node gets the same list. More than half of them create the cluster as soon as they see each other. Default: none.
    */
   readonly initialCluster?: string | readonly string[] | Readonly<Record<string, string>> | undefined;
-  /** `existing`: only join a cluster, and never create one. Default `new`. */
+  /** `existing` only joins a cluster and never creates one, regardless of other options. Default: `new`. */
   readonly initialClusterState?: 'new' | 'existing' | undefined;
-  /** Take the addresses of `join` for those of a standalone etcd, in place of `etcdEndpoints`. Default false. */
+  /** Treats the addresses in `join` as those of an external etcd, instead of `etcdEndpoints`. Default: false. */
   readonly useStandaloneEtcd?: boolean | undefined;
+  /**
+   * The number of voters below which graceful stops never shrink the cluster; only removing a node does. Default: 3
+   * with `bootstrapExpect` or `initialCluster` (or their size, if it is smaller), otherwise no minimum.
+   */
+  readonly minVoters?: number | undefined;
 }
 
 const NODE_ID = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 const VOTERS_MAX = 7;
+/** The fewest voters that tolerate a failure. */
+const IMPLIED_VOTERS_MIN = 3;
 
 export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   initialCluster: option(namedUrls(NODE_ID).default(new Map()), {
-    group: 'Finding others',
-    text: 'the nodes that create the cluster, by their ids, with the URLs of their Raft endpoints: the same list on each. More than half of them begin; the others, and all further nodes, join when they come. In the first minute only these get votes',
-    expected: 'id=http://host:port, with commas between several, each id once',
+    group: 'Discovery',
+    text: 'IDs and Raft endpoint URLs of the nodes that create the cluster; use the same list on each. A majority of them creates the cluster, and all other nodes join when they start. During the first minute, only these nodes become voters',
+    expected: 'id=http://host:port, or a comma-separated list with unique IDs',
     valueName: 'id=url',
     fallback: 'none',
     isRepeatable: true,
   }),
   initialClusterState: option(choice(['new', 'existing']).default('new'), {
-    group: 'Finding others',
-    text: 'existing: only join a cluster, never create one, whatever other options say',
+    group: 'Discovery',
+    text: 'with existing, the node only joins a cluster and never creates one, regardless of other options',
     expected: 'new or existing',
     valueName: 'state',
     fallback: 'new',
     aliases: [{ name: 'state-flag' }],
   }),
+  minVoters: option(whole(1, VOTERS_MAX).optional(), {
+    group: 'Cluster',
+    text: 'minimum number of voters: stopping nodes never shrinks the cluster below it, only `funkctl node rm` does. The highest value of any voter applies and is stored in the log; to lower it, set the lower value on every voter',
+    expected: `a whole number from 1 to ${VOTERS_MAX}`,
+    valueName: 'count',
+    fallback: '3 with --bootstrap-expect or --initial-cluster (their size if that is smaller), otherwise no minimum',
+  }),
   useStandaloneEtcd: switchOption(false, {
     group: 'Standalone etcd',
-    text: 'take the URLs of --join for those of a standalone etcd, in place of --etcd-endpoints',
+    text: 'treat the --join URLs as those of a standalone etcd, instead of using --etcd-endpoints',
     isAdvanced: true,
   }),
 };
@@ -99,6 +114,13 @@ export function foundersOf({ initialCluster, initialClusterState }: FoundingValu
   return initialClusterState === 'existing' ? [] : ([...initialCluster.keys()] as NodeId[]);
 }
 
+/** The minimum number of voters that the options declare; undefined if they declare no size. */
+export function declaredVotersMin(config: NodeConfig): number | undefined {
+  if (config.kind !== 'voter' || config.etcd !== undefined) return undefined;
+  const size = config.bootstrapExpect ?? config.initialCluster.size;
+  return config.minVoters ?? (size === 0 ? undefined : Math.min(IMPLIED_VOTERS_MIN, size, config.voters));
+}
+
 export function foundingProblems(
   config: NodeConfig,
   values: OptionValues,
@@ -107,22 +129,26 @@ export function foundingProblems(
   const problems: string[] = [];
   const [founders, state] = [placeOf('initialCluster'), placeOf('initialClusterState')];
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
-    problems.push(`${placeOf('useStandaloneEtcd')}: needs the URLs of etcd: give ${placeOf('etcdEndpoints')}`);
+    problems.push(`${placeOf('useStandaloneEtcd')}: requires the URLs of etcd: set ${placeOf('etcdEndpoints')}`);
+  if ((values.minVoters ?? 0) > values.voters)
+    problems.push(
+      `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}`,
+    );
   for (const key of ['bootstrap', 'bootstrapExpect'] as const) {
     if (!values[key]) continue;
     if (config.initialClusterState === 'existing')
-      problems.push(`${placeOf(key)} creates a cluster, and ${state} existing only joins one: give one or the other`);
+      problems.push(`${placeOf(key)} creates a cluster, and ${state} existing only joins one: use one or the other`);
     else if (config.initialCluster.size > 0)
-      problems.push(`${placeOf(key)} and ${founders}: give one or the other, not both`);
+      problems.push(`${placeOf(key)} and ${founders}: use one or the other, not both`);
   }
   if (config.initialCluster.size === 0 || config.etcd !== undefined) return problems;
   if (config.secure)
     problems.push(
-      `${placeOf('secure')} and ${founders}: the first node creates a secured cluster at once, and the others join it with ${placeOf('token')}`,
+      `${placeOf('secure')} and ${founders} cannot be used together: the first node creates a secured cluster alone, and the others join it with ${placeOf('token')}`,
     );
   if (config.nodeId === undefined && config.kind === 'voter' && foundersOf(config).length > 0)
     problems.push(
-      `${founders} names nodes by their ids, and this one has none: give it one of them by ${placeOf('nodeId')}`,
+      `${founders} lists nodes by ID, but this node has none: set one of those IDs with ${placeOf('nodeId')}`,
     );
   return problems;
 }
@@ -132,5 +158,5 @@ export function founderWarning(config: NodeConfig): string | undefined {
   const founders = foundersOf(config);
   if (founders.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;
   if (founders.includes(config.nodeId)) return undefined;
-  return `initial-cluster names ${founders.join(', ')}, not this node, ${config.nodeId}: it creates no cluster, and joins theirs`;
+  return `initial-cluster lists ${founders.join(', ')} but not this node, ${config.nodeId}: it will join their cluster and never create one`;
 }

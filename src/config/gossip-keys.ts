@@ -1,7 +1,7 @@
 /** Initial keys for gossip: that of the option `encrypt`, or those of the keyring file. */
 import { decodeBase64 } from '../base/base64.ts';
+import { readUserFile } from '../io/user-file.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
-import { readUserFile } from './user-file.ts';
 
 /** 64 keys take about 3 kB. */
 const FILE_BYTES_MAX = 65_536;
@@ -10,12 +10,17 @@ const KEYS_MAX = 64;
 export interface GossipKeySettings {
   readonly encrypt: Uint8Array | undefined;
   readonly keyringFile: string | undefined;
+  readonly isReload?: boolean;
 }
 
 /** The keys, the primary first; none: no encryption. A text says what is wrong with the file. */
-export function readGossipKeys({ encrypt, keyringFile }: GossipKeySettings): readonly Uint8Array[] | string {
+export function readGossipKeys({
+  encrypt,
+  keyringFile,
+  isReload = false,
+}: GossipKeySettings): readonly Uint8Array[] | string {
   if (keyringFile === undefined) return encrypt === undefined ? [] : [encrypt];
-  const text = readUserFile(keyringFile, { bytesMax: FILE_BYTES_MAX });
+  const text = readUserFile(keyringFile, { bytesMax: FILE_BYTES_MAX, isReload });
   if (typeof text !== 'string') return `${keyringFile} ${text.problem}`;
   return parseKeyring(text, keyringFile);
 }

@@ -1,16 +1,9 @@
 /** Tunables of memberlist and Serf as options, under their names there (serf-wire.md 11.4, 19.3). The profile gives the default of each. */
 import { type SerfConfig, serfConfig } from '../core/serf/config.ts';
+import { formatExactDuration } from '../model/text/durations.ts';
 import { TAG_SET_BYTES_MAX } from '../wire/serf/tag-set.ts';
 import type { SwimConfig, SwimProfile } from '../core/swim/config.ts';
-import {
-  countsText,
-  durationsText,
-  durationText,
-  type Option,
-  option,
-  type OptionTable,
-  switchOption,
-} from './option.ts';
+import { countsText, durationsText, type Option, option, type OptionTable, switchOption } from './option.ts';
 import { choice, duration, whole } from './option-values.ts';
 
 /** Durations and counts whose default depends on the profile. */
@@ -96,16 +89,10 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'ms',
     10,
     600_000,
-    'interval between the probes of gossip, each of one member, which find failed members; the pings of the leader are --liveness-interval',
+    "interval between gossip probes, each of which checks one member for failure; for the leader's pings, see --liveness-interval",
   ),
-  probeTimeout: swim('probeTimeoutMs', 'ms', 1, 600_000, 'wait for an ack this long, then send indirect probes'),
-  indirectChecks: swim(
-    'indirectChecks',
-    'count',
-    0,
-    64,
-    'number of other members that are asked for an indirect probe',
-  ),
+  probeTimeout: swim('probeTimeoutMs', 'ms', 1, 600_000, 'how long to wait for an ack before sending indirect probes'),
+  indirectChecks: swim('indirectChecks', 'count', 0, 64, 'number of other members to ask for an indirect probe'),
   suspicionMult: swim(
     'suspicionMult',
     'count',
@@ -118,14 +105,14 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'count',
     1,
     64,
-    'while no other member confirms the suspicion, allow this many times longer',
+    'multiplier for the suspicion timeout while no other member confirms the suspicion',
   ),
   awarenessMaxMultiplier: swim(
     'awarenessMaxMultiplier',
     'count',
     1,
     64,
-    'a node that is slow itself stretches its probe timing up to this many times',
+    'maximum factor by which a node that is itself slow extends its probe timing',
   ),
   gossipInterval: swim('gossipIntervalMs', 'ms', 5, 60_000, 'interval between gossip messages'),
   gossipNodes: swim('gossipNodes', 'count', 1, 64, 'number of members that each gossip message is sent to'),
@@ -134,28 +121,28 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'ms',
     0,
     DAY_MS,
-    'keep sending gossip to a failed member for this long, so that it can refute',
+    'how long to keep gossiping to a failed member, so that it can refute the failure',
   ),
   refusalTime: swim(
     'refusalMs',
     'ms',
     0,
     600_000,
-    'a member has failed when its host refuses packets and connections to its port for this long: longer than your processes need to start again; 0ms: only silence counts',
+    'declare a member failed when its host has refused packets and connections to its port for this long; set it longer than your processes take to restart. With 0ms, only timeouts detect failures',
   ),
   retransmitMult: swim(
     'retransmitMult',
     'count',
     1,
     64,
-    'how often each message is sent: this many times log10 of the number of members',
+    'how many times each message is sent: this value times log10 of the number of members',
   ),
   pushPullInterval: swim(
     'pushPullIntervalMs',
     'ms',
     0,
     DAY_MS,
-    'interval between exchanges of the full state with one member over TCP; 0ms: never',
+    'interval between full state exchanges with one member over TCP; 0ms disables them',
   ),
   tcpTimeout: swim('tcpTimeoutMs', 'ms', 10, 600_000, 'timeout of each step on a TCP connection'),
   deadNodeReclaimTime: swim(
@@ -163,18 +150,24 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'ms',
     0,
     DAY_MS,
-    'let another address take over the name of a failed member after this long; 0ms: never',
+    'how long until another address can reclaim the name of a failed member; 0ms means never',
   ),
   reconnectInterval: serf('reconnectIntervalMs', 'ms', 10, DAY_MS, 'interval between attempts to reach failed members'),
   reconnectTimeout: serf('reconnectTimeoutMs', 'ms', 0, MONTH_MS, 'remove a failed member after this long'),
   tombstoneTimeout: serf('tombstoneTimeoutMs', 'ms', 0, MONTH_MS, 'forget a member that left after this long'),
-  reapInterval: serf('reapIntervalMs', 'ms', 10, DAY_MS, 'how often members are checked for these two timeouts'),
+  reapInterval: serf(
+    'reapIntervalMs',
+    'ms',
+    10,
+    DAY_MS,
+    'how often to check members against --reconnect-timeout and --tombstone-timeout',
+  ),
   recentIntentTimeout: serf(
     'recentIntentTimeoutMs',
     'ms',
     0,
     DAY_MS,
-    'how long join and leave messages about a member that is not known yet are kept',
+    'how long to keep join and leave messages about a member that is not yet known',
   ),
   broadcastTimeout: serf(
     'broadcastTimeoutMs',
@@ -190,9 +183,15 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     600_000,
     'how long a leaving node stays up after its leave message was sent',
   ),
-  userEventSizeLimit: serf('userEventSendBytesMax', 'bytes', 1, GOSSIPED_BYTES_MAX, 'largest user event to send'),
-  querySizeLimit: serf('queryBytesMax', 'bytes', 128, GOSSIPED_BYTES_MAX, 'largest query to send'),
-  queryResponseSizeLimit: serf('queryResponseBytesMax', 'bytes', 128, 9_216, 'largest response to a query'),
+  userEventSizeLimit: serf(
+    'userEventSendBytesMax',
+    'bytes',
+    1,
+    GOSSIPED_BYTES_MAX,
+    'maximum size of an outgoing user event',
+  ),
+  querySizeLimit: serf('queryBytesMax', 'bytes', 128, GOSSIPED_BYTES_MAX, 'maximum size of an outgoing query'),
+  queryResponseSizeLimit: serf('queryResponseBytesMax', 'bytes', 128, 9_216, 'maximum size of a query response'),
   queryTimeoutMult: serf(
     'queryTimeoutMult',
     'count',
@@ -205,7 +204,7 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'bytes',
     512,
     TAG_SET_BYTES_MAX,
-    'largest size of all tags of a node together; above 512, gossip carries a digest and funknodes fetch the tags by TCP',
+    "maximum total size of a node's tags (above 512, gossip carries a digest and funknode members fetch the tags over TCP)",
   ),
   queueCheckInterval: serf(
     'queueCheckIntervalMs',
@@ -214,31 +213,37 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     DAY_MS,
     'how often the length of the gossip queues is checked',
   ),
-  queueDepthWarning: serf('queueDepthWarning', 'count', 1, 1_048_576, 'warn when a gossip queue has more messages'),
-  maxQueueDepth: serf('queueEntriesMax', 'count', 16, 1_048_576, 'largest number of messages in a gossip queue'),
+  queueDepthWarning: serf(
+    'queueDepthWarning',
+    'count',
+    1,
+    1_048_576,
+    'warn when a gossip queue holds more messages than this',
+  ),
+  maxQueueDepth: serf('queueEntriesMax', 'count', 16, 1_048_576, 'maximum number of messages in a gossip queue'),
   minQueueDepth: serf(
     'queueEntriesMin',
     'count',
     0,
     1_048_576,
-    'above 0: limit each queue to two messages per member instead, but not below this number',
+    'if above 0, replaces --max-queue-depth with a limit of two messages per member, but at least this many',
   ),
-  udpBufferSize: swim('packetBytesMax', 'bytes', 1_024, 65_000, 'largest UDP packet to send'),
+  udpBufferSize: swim('packetBytesMax', 'bytes', 1_024, 65_000, 'maximum size of an outgoing UDP packet'),
   eventBuffer: serf(
     'recentEventTimes',
     'count',
     16,
     65_536,
-    'number of Lamport times whose user events are remembered, to drop repeats and to inform nodes that join',
+    'number of Lamport times for which user events are kept, to drop duplicates and to replay them to joining nodes',
   ),
   queryBuffer: serf(
     'recentQueryTimes',
     'count',
     16,
     65_536,
-    'number of Lamport times whose queries are remembered, to drop repeats',
+    'number of Lamport times for which queries are kept, to drop duplicates',
   ),
-  serfProtocol: swim('serfProtocol', 'count', 4, 5, 'version of the Serf protocol to speak; 4 for agents before 0.7'),
+  serfProtocol: swim('serfProtocol', 'count', 4, 5, 'Serf protocol version to use; 4 for agents older than 0.7'),
 };
 
 const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
@@ -251,22 +256,22 @@ const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
 export const TUNING_OPTIONS: OptionTable<GossipTuningValues> = {
   profile: option(choice(['lan', 'wan', 'local']).default('lan'), {
     group: 'Gossip',
-    text: 'timing of gossip: lan for one site, wan for distant sites, local for a single machine',
+    text: 'gossip timing: lan for one site, wan for distant sites, local for a single machine',
     expected: 'lan, wan or local',
     valueName: 'profile',
     fallback: 'lan',
   }),
   disableCoordinates: tuningSwitch(false, 'do not compute or send network coordinates'),
-  disableTcpPings: tuningSwitch(false, 'do not probe by TCP when a member does not answer by UDP'),
+  disableTcpPings: tuningSwitch(false, 'do not fall back to a TCP probe when a member does not respond over UDP'),
   disableNameResolution: tuningSwitch(
     false,
-    'when another node has the same name, only warn, and do not let the members vote which one stays',
+    'only warn about a duplicate node name, instead of letting the members vote on which node stays',
   ),
   validateNodeNames: tuningSwitch(
     false,
-    'refuse members whose names have characters other than letters, digits, dashes and dots',
+    'reject members whose names contain characters other than letters, digits, dashes and dots',
   ),
-  gossipCompression: tuningSwitch(true, 'compress messages that get smaller by it'),
+  gossipCompression: tuningSwitch(true, 'compress messages when that makes them smaller'),
   ...(Object.fromEntries(Object.entries(TUNABLES).map(([key, tunable]) => [key, numeric(tunable)])) as unknown as Pick<
     OptionTable<GossipTuningValues>,
     GossipTunable
@@ -281,7 +286,7 @@ function numeric(tunable: Tunable): Option<number | undefined> {
   const { low, high, text, unit } = tunable;
   const isTime = unit === 'ms';
   const schema = isTime
-    ? duration(low, high).refine(Number.isSafeInteger, 'it has parts of a millisecond')
+    ? duration(low, high).refine(Number.isSafeInteger, 'it must be a whole number of milliseconds')
     : whole(low, high);
   return option(schema.optional(), {
     group: 'Gossip',
@@ -296,7 +301,7 @@ function numeric(tunable: Tunable): Option<number | undefined> {
 function fallbackText(tunable: Tunable): string {
   const [lan, wan, local] = [...PROFILES.keys()].map((profile) => {
     const value = profileValue(tunable, profile);
-    return tunable.unit === 'ms' ? durationText(value) : String(value);
+    return tunable.unit === 'ms' ? formatExactDuration(value) : String(value);
   });
   return lan === wan && lan === local ? (lan as string) : `${lan}; wan ${wan}, local ${local}`;
 }
@@ -338,15 +343,15 @@ export function gossipTuning(values: GossipTuningValues): GossipTuning {
 export function tuningProblems(values: GossipTuningValues, placeOf: (key: GossipTunable) => string): string[] {
   const of = (key: GossipTunable): number => values[key] ?? profileValue(TUNABLES[key], values.profile);
   const shown = (key: GossipTunable): string => {
-    const value = TUNABLES[key].unit === 'ms' ? durationText(of(key)) : String(of(key));
-    return `${placeOf(key)} (${value}${values[key] === undefined ? `, of profile ${values.profile}` : ''})`;
+    const value = TUNABLES[key].unit === 'ms' ? formatExactDuration(of(key)) : String(of(key));
+    return `${placeOf(key)} (${value}${values[key] === undefined ? `, from profile ${values.profile}` : ''})`;
   };
   const problems: string[] = [];
   if (of('probeTimeout') >= of('probeInterval'))
     problems.push(`${shown('probeTimeout')} must be shorter than ${shown('probeInterval')}`);
   if (of('minQueueDepth') === 0 && of('queueDepthWarning') > of('maxQueueDepth'))
     problems.push(
-      `${shown('queueDepthWarning')} must be at most ${shown('maxQueueDepth')}: a longer queue never occurs`,
+      `${shown('queueDepthWarning')} must be at most ${shown('maxQueueDepth')}: a queue never grows longer than that`,
     );
   if (of('pushPullInterval') > 0 && of('pushPullInterval') < of('gossipInterval'))
     problems.push(`${shown('pushPullInterval')} must be at least ${shown('gossipInterval')}, or 0ms for never`);

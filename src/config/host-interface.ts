@@ -1,9 +1,11 @@
 /** The addresses of the machine, and which of them a node uses. */
 import { readFileSync } from 'node:fs';
-import { isIP, isIPv6 } from 'node:net';
-import { homedir, type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { join } from 'node:path';
+import { isIP } from 'node:net';
+import { isIPv6Address } from '../base/ip-family.ts';
+import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
+import { defaultRouteAddresses } from '../io/platform/default-route.ts';
+import { stateDirectory } from '../io/platform/user.ts';
 
 /** Facts of the machine that defaults depend on. */
 export interface Host {
@@ -12,9 +14,11 @@ export interface Host {
   readonly routes: string;
   /** The same of IPv6: `/proc/net/ipv6_route`. */
   readonly routes6?: string;
+  /** The source addresses of the default routes, where there are no such tables. */
+  readonly routedAddresses?: readonly string[];
   /** Kinds by the kernel, also of interfaces without an address. Others are judged by their names. */
   readonly kinds?: Readonly<Record<string, InterfaceKind>>;
-  /** `$XDG_STATE_HOME`, or `~/.local/state`. */
+  /** The parent of default data directories. */
   readonly stateHome: string;
 }
 
@@ -37,13 +41,14 @@ export interface Candidate extends HostInterface {
 const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
 
 export function thisHost(): Host {
+  const routes = textOf('/proc/net/route');
   return {
     interfaces: settledAddresses(networkInterfaces(), textOf('/proc/net/if_inet6')),
-    routes: textOf('/proc/net/route'),
+    routes,
     routes6: textOf('/proc/net/ipv6_route'),
+    routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
-    // The only environment variable that the library reads: XDG Base Directory Specification.
-    stateHome: process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'),
+    stateHome: stateDirectory(),
   };
 }
 
@@ -56,10 +61,13 @@ export function chooseInterface(option: string | undefined, host: Host): HostInt
 
 /** The addresses among which a node chooses without `--interface`, the best first; loopback is always included. */
 export function candidates(host: Host): readonly Candidate[] {
-  const routed = defaultRouteInterfaces(host.routes);
-  const routed6 = defaultRouteInterfaces6(host.routes6 ?? '');
+  const sources = addressesOf(host).filter(({ entry }) => host.routedAddresses?.includes(entry.address));
+  const named = (family: string): string[] =>
+    sources.flatMap(({ name, entry }) => (entry.family === family ? [name] : []));
+  const routed = [...defaultRouteInterfaces(host.routes), ...named('IPv4')];
+  const routed6 = [...defaultRouteInterfaces6(host.routes6 ?? ''), ...named('IPv6')];
   const found = addressesOf(host).flatMap(({ name, entry }): Candidate[] => {
-    const isV6 = isIPv6(entry.address);
+    const isV6 = isIPv6Address(entry.address);
     const routes = isV6 ? routed6 : routed;
     const place = routes.indexOf(name);
     const kind = kindIn(host, name);
@@ -157,7 +165,7 @@ function namedInterface(option: string, host: Host): HostInterface | string {
   const found = addresses.find(({ entry }) => entry.address === option) ?? onName[0];
   if (found !== undefined) return { name: found.name, address: found.entry.address, chosenBy: 'option' };
   // The kernel lists only one address of 127.0.0.0/8, but all of them can be used.
-  const loopback = addresses.find(({ entry }) => entry.internal && !isIPv6(entry.address));
+  const loopback = addresses.find(({ entry }) => entry.internal && !isIPv6Address(entry.address));
   if (/^127(?:\.\d{1,3}){3}$/.test(option) && loopback !== undefined) {
     return { name: loopback.name, address: option, chosenBy: 'option' };
   }
@@ -169,7 +177,7 @@ function namedInterface(option: string, host: Host): HostInterface | string {
 
 function orderOf({ entry }: Address): number {
   if (isZoned(entry.address)) return 2;
-  return isIPv6(entry.address) ? 1 : 0;
+  return isIPv6Address(entry.address) ? 1 : 0;
 }
 
 /** Link-local IPv6 (fe80::/10), valid only together with a zone, the name of an interface. */
@@ -199,7 +207,7 @@ export function settledAddresses(
     }),
   );
   const flagsOf = ({ address }: NetworkInterfaceInfo): number =>
-    isIPv6(address) ? (flags.get(hexOf(address)) ?? 0) : 0;
+    isIPv6Address(address) ? (flags.get(hexOf(address)) ?? 0) : 0;
   const isUsable = (entry: NetworkInterfaceInfo): boolean => (flagsOf(entry) & (TENTATIVE | DUPLICATE)) === 0;
   const isPassing = (entry: NetworkInterfaceInfo): number =>
     (flagsOf(entry) & (TEMPORARY | DEPRECATED)) === 0 ? 0 : 1;
@@ -223,7 +231,7 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // Not Linux, or no /proc: the choice then goes by the order of the addresses.
+    // Not Linux, or no /proc.
     return '';
   }
 }

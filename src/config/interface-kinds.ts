@@ -6,7 +6,8 @@ export type InterfaceKind = 'card' | 'tunnel' | 'virtual';
 
 const VIRTUAL_NAMES =
   /^(?:docker|br-[0-9a-f]{12}$|virbr|veth|vnet|cni|flannel|cali|cilium|lxc|lxd|incusbr|podman|nerdctl|weave|kube-|vxlan\.|nodelocaldns|dummy|ifb|vmnet|vboxnet|bridge\d|awdl|llw|vEthernet|VirtualBox|VMware)/;
-const TUNNEL_NAMES = /^(?:tun|tap|wg|utun|ppp|tailscale|zt|nordlynx|proton|ipsec|gre|erspan|sit|ip6|ip_vti|gif|stf)/;
+const TUNNEL_NAMES =
+  /^(?:tun|tap|wg|utun|ppp|tailscale|zt|nordlynx|proton|ipsec|gre|erspan|sit|ip6|ip_vti|gif|stf|Tailscale|WireGuard|OpenVPN|ZeroTier|NordLynx|Teredo)/;
 /** ARPHRD_…: PPP, none, IP in IP, IPv6 in IP, GRE and the like. */
 const TUNNEL_TYPES: ReadonlySet<number> = new Set([512, 768, 769, 776, 778, 823, 65_534]);
 const SYSFS = '/sys/class/net';

@@ -1,6 +1,7 @@
 /** What is printed for the next node of a secured cluster. */
 import { isLocalHost, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
+import { shellWord } from '../model/printed-text.ts';
 
 const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 
@@ -14,11 +15,11 @@ export interface JoinOptions {
 /** `gossip`: address of the node that is joined, `host:port`; undefined if nobody knows it. */
 export function joinOptions(gossip: string | undefined, token: string, clusterName: string): JoinOptions {
   const host = parseEndpoint(gossip ?? '', GOSSIP_PORT)?.host ?? '';
-  const name = clusterName === DEFAULT_CLUSTER_NAME ? '' : ` --cluster-name ${clusterName}`;
-  const text = `--join ${gossip ?? 'HOST'} --token ${token}${name}`;
+  const name = clusterName === DEFAULT_CLUSTER_NAME ? '' : ` --cluster-name ${shellWord(clusterName)}`;
+  const text = `--join ${shellWord(gossip ?? 'HOST')} --token ${shellWord(token)}${name}`;
   if (!isLocalHost(host)) return { text, onlyHere: undefined };
   return {
-    text: `${text} --interface ${host}`,
-    onlyHere: `Only nodes on this machine can join, since this one is at ${host}. For others, restart it with --interface and an address that they reach.`,
+    text: `${text} --interface ${shellWord(host)}`,
+    onlyHere: `Only nodes on this machine can join, because this node listens on ${host}. To allow others, restart it with --interface set to an address that they can reach.`,
   };
 }

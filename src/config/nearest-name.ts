@@ -73,8 +73,12 @@ const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(
   }).flatMap(([ours, theirs]) => theirs.map((name): [string, string] => [name, ours])),
 );
 
+/** No option has a name near this long, and comparing takes time. */
+const NAME_CHARS_MAX = 100;
+
 /** The name in `known` that is probably meant; undefined when none is near enough. */
 export function nearestName(given: string, known: Iterable<string>): string | undefined {
+  if (given.length > NAME_CHARS_MAX) return undefined;
   const words = wordsOf(given);
   const candidates = [...known].map((name) => ({ name, words: wordsOf(name) }));
   const meant = FOREIGN_NAMES.get(words.join('-'));

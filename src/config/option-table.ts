@@ -138,7 +138,7 @@ function listenOption(what: string, port: number, alias?: string): Option<Endpoi
     text: `listen address for ${what}`,
     expected: 'host:port or :port',
     valueName: 'host:port',
-    fallback: `the interface, port ${port} or any free one`,
+    fallback: `port ${port} on the interface, or any free port`,
     ...(alias !== undefined && { aliases: [{ name: alias }] }),
   });
 }
@@ -146,7 +146,7 @@ function listenOption(what: string, port: number, alias?: string): Option<Endpoi
 function advertiseOption(what: string, alias?: string): Option<Endpoint | undefined> {
   return option(advertisedEndpoint().optional(), {
     group: 'Endpoints',
-    text: `address at which others reach the ${what} endpoint, if it is not the listen address (NAT, containers)`,
+    text: `advertised address of the ${what} endpoint, if it differs from the listen address (NAT, containers)`,
     expected: 'host:port or host',
     valueName: 'host:port',
     fallback: 'the listen address',
@@ -157,7 +157,7 @@ function advertiseOption(what: string, alias?: string): Option<Endpoint | undefi
 const TABLE: OptionTable<OptionValues> = {
   clusterName: option(matching(NAME).default('clusterfunk'), {
     group: 'Cluster',
-    text: 'name of the cluster; nodes with another cluster name do not become part of it',
+    text: 'name of the cluster; nodes with a different cluster name cannot join',
     expected: 'a name of letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: 'clusterfunk',
@@ -181,7 +181,7 @@ const TABLE: OptionTable<OptionValues> = {
     }).default('voter'),
     {
       group: 'Cluster',
-      text: 'voter: votes in Raft; non-voter: follows the Raft log without a vote; non-member: gossips only',
+      text: 'a voter votes in Raft; a non-voter replicates the Raft log without voting; a non-member only gossips',
       expected: 'voter (primary), non-voter (secondary) or non-member (client)',
       valueName: 'role',
       fallback: 'voter',
@@ -196,7 +196,7 @@ const TABLE: OptionTable<OptionValues> = {
   ),
   serviceName: option(matching(NAME).optional(), {
     group: 'Cluster',
-    text: 'only gossip, to publish the endpoints of a service: the node is a non-member and is listed under this service name',
+    text: 'run as a gossip-only non-member that publishes endpoints under this service name',
     expected: 'a name of letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: 'the cluster name',
@@ -206,11 +206,11 @@ const TABLE: OptionTable<OptionValues> = {
     text: 'address or network interface to use for all sockets and for mDNS',
     expected: 'an address or an interface of this machine',
     valueName: 'address',
-    fallback: 'the interface of the default route, else the first that is no container bridge',
+    fallback: 'the interface of the default route, otherwise the first one that is not a container bridge',
   }),
   autoJoin: switchOption(true, {
     group: 'Cluster',
-    text: 'promote nodes that join to voters as needed, and take the vote from nodes that stop in order',
+    text: 'promote joining nodes to voters as needed, and replace stopped voters with spare nodes',
   }),
   voters: option(
     whole(1, 7)
@@ -218,7 +218,7 @@ const TABLE: OptionTable<OptionValues> = {
       .default(5),
     {
       group: 'Cluster',
-      text: 'number of voters to keep, once there are that many nodes: 3 survive the loss of one, 5 of two, 7 of three',
+      text: 'target number of voters: 3 tolerate one failure, 5 tolerate two, and 7 tolerate three',
       expected: '1, 3, 5 or 7',
       valueName: 'count',
       fallback: '5',
@@ -226,35 +226,35 @@ const TABLE: OptionTable<OptionValues> = {
   ),
   leaderPriority: option(whole(-100, 100).default(0), {
     group: 'Cluster',
-    text: 'preference for this node as the leader: a healthy voter with a higher priority takes over leadership',
+    text: 'leadership priority of this node; a healthy voter with a higher priority takes over as leader',
     expected: 'a whole number from -100 to 100',
     valueName: 'number',
     fallback: '0',
   }),
   raftProfile: option(choice(['fast', 'steady']).default('fast'), {
     group: 'Cluster',
-    text: 'fast: a new leader within half a second; steady: for busy or shared hosts and distant sites; fixed when the cluster is created',
+    text: 'Raft timing: fast elects a new leader within half a second; steady suits busy or shared hosts and distant sites. Fixed when the cluster is created',
     expected: 'fast or steady',
     valueName: 'profile',
     fallback: 'fast',
   }),
   leaseReads: switchOption(false, {
     group: 'Cluster',
-    text: 'let the leader answer key-value reads under its lease, without asking the other voters; needs --hosts-never-suspend',
+    text: 'let the leader serve key-value reads under its lease, without contacting the other voters; requires --hosts-never-suspend',
   }),
   hostsNeverSuspend: switchOption(false, {
     group: 'Cluster',
-    text: 'confirm that no machine of the cluster is ever suspended, as virtual machines can be; if one is, reads with --lease-reads may return old data',
+    text: 'confirm that no host in the cluster is ever suspended, as virtual machines can be; otherwise --lease-reads may return stale data',
   }),
   zeroconf: switchOption(false, {
-    group: 'Finding others',
-    text: 'find the cluster by mDNS, or create one with the nodes that are found',
+    group: 'Discovery',
+    text: 'find the cluster by mDNS, or create it with the nodes found',
     aliases: [{ name: 'zero-conf' }],
   }),
   join: option(joinAddresses().default([]), {
-    group: 'Finding others',
+    group: 'Discovery',
     text: 'join the cluster through these nodes: host:port, a DNS name with one or more addresses, an SRV name, or http://host:port of a Raft endpoint',
-    expected: 'host, host:port, _service._proto.name or http://host:port, with commas between several',
+    expected: 'host, host:port, _service._proto.name or http://host:port, or a comma-separated list',
     valueName: 'host:port',
     fallback: 'none',
     isRepeatable: true,
@@ -262,38 +262,38 @@ const TABLE: OptionTable<OptionValues> = {
   }),
   ...FOUNDING_OPTIONS,
   bootstrap: switchOption(false, {
-    group: 'Finding others',
-    text: 'create a new cluster: for the first start of one node. Remove it afterwards: if the node lost its disk, it would create a second cluster',
+    group: 'Discovery',
+    text: 'create a new cluster. Use it only for the first start of one node, then remove it: if the node lost its disk, it would create a second cluster',
     aliases: [{ name: 'raft-bootstrap' }],
   }),
   bootstrapExpect: option(whole(1, 1000).optional(), {
-    group: 'Finding others',
-    text: 'create a new cluster once this many nodes without a cluster see each other: the number of all voters, not fewer, and the same on each',
+    group: 'Discovery',
+    text: 'create a new cluster once this many nodes without a cluster see each other. Set it to the total number of voters, no fewer, on every node',
     expected: 'a whole number from 1 to 1000',
     valueName: 'count',
     fallback: 'not set',
   }),
   shards: countOption([1, 65_535], 10_000, {
     group: 'Shards',
-    text: 'number of shards of a new cluster; `funkctl shards resize` changes it later',
+    text: 'number of shards in a new cluster; change it later with `funkctl shards resize`',
   }),
   shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
     group: 'Shards',
-    text: 'share of the shards relative to other nodes: 2 gets twice as many as 1; `funkctl shards set --weight` takes precedence',
+    text: "this node's share of the shards, relative to other nodes: weight 2 gets twice as many as weight 1; `funkctl shards set --weight` takes precedence",
     expected: `a number from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}`,
     valueName: 'number',
     fallback: '1',
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
-    text: 'how long a node goes on serving its shards without contact to the leader; fixed when the cluster is created',
+    text: 'how long a node keeps serving its shards without contact with the leader; fixed when the cluster is created',
     expected: 'a duration from 300ms to 60s',
     valueName: 'duration',
     fallback: '900ms, with --raft-profile steady 3300ms',
   }),
   clockDrift: option(ratio(0, 0.2).default(0.02), {
     group: 'Shards',
-    text: 'largest difference in speed between the clocks of two machines; fixed when the cluster is created',
+    text: 'maximum difference between the clock rates of two hosts; fixed when the cluster is created',
     expected: 'a percentage from 0% to 20%',
     valueName: 'percentage',
     fallback: '2%',
@@ -303,15 +303,15 @@ const TABLE: OptionTable<OptionValues> = {
   ...STORAGE_OPTIONS,
   livenessInterval: durationOption([10, 60_000], 150, {
     group: 'Monitoring',
-    text: 'how often the leader pings a node from which nothing else has come, to move the shards of a dead one; the probes of gossip are --probe-interval',
+    text: 'how often the leader pings an otherwise silent node, to detect a failure and move its shards; for gossip probes, see --probe-interval',
   }),
   livenessRetries: countOption([1, 100], 3, {
     group: 'Monitoring',
-    text: 'number of pings in a row without an answer after which a node counts as dead',
+    text: 'number of consecutive unanswered pings after which a node is considered dead',
   }),
   tag: option(tagMap().default(new Map()), {
     group: 'Cluster',
-    text: 'tag of this node that gossip publishes, such as zone=a',
+    text: 'tag to publish through gossip, such as zone=a',
     expected: 'key=value',
     valueName: 'key=value',
     fallback: 'none',
@@ -320,42 +320,42 @@ const TABLE: OptionTable<OptionValues> = {
   }),
   ...SECURITY_OPTIONS,
   gossipVerifyIncoming: switchOption(true, {
-    group: 'Encryption',
-    text: 'with a key: refuse gossip that is not encrypted; false only while encryption is rolled out',
+    group: 'Security',
+    text: 'reject unencrypted gossip if a key is set; disable it only while rolling out encryption',
   }),
   gossipVerifyOutgoing: switchOption(true, {
-    group: 'Encryption',
-    text: 'with a key: encrypt the gossip that is sent; false only while encryption is rolled out',
+    group: 'Security',
+    text: 'encrypt outgoing gossip if a key is set; disable it only while rolling out encryption',
   }),
   label: option(matching(/^.{1,255}$/).optional(), {
-    group: 'Encryption',
+    group: 'Security',
     text: 'gossip only with nodes that have the same label; Serf agents have none',
-    expected: 'a text of 1 to 255 bytes',
+    expected: 'a string of 1 to 255 bytes',
     valueName: 'text',
     fallback: 'none',
   }),
   skipInboundLabelCheck: switchOption(false, {
-    group: 'Encryption',
-    text: 'accept gossip without the label: for nodes behind a proxy that checks and removes it',
+    group: 'Security',
+    text: 'accept gossip without the label, for nodes behind a proxy that checks and removes it',
   }),
   cidrsAllowed: option(networks().default([]), {
-    group: 'Encryption',
+    group: 'Security',
     text: 'gossip only with addresses in these networks, such as 10.0.0.0/8',
-    expected: 'address/bits, with commas between several',
+    expected: 'address/bits, or a comma-separated list',
     valueName: 'network',
     fallback: 'any',
     isRepeatable: true,
   }),
   ...TUNING_OPTIONS,
-  serfEndpoint: listenOption('gossip, UDP and TCP', 7946),
+  serfEndpoint: listenOption('gossip (UDP and TCP)', 7946),
   serfEndpointAdvertise: advertiseOption('gossip'),
-  raftEndpoint: listenOption('Raft and shard leases, gRPC between nodes', 7947, 'listen-peer-urls'),
+  raftEndpoint: listenOption('Raft and shard leases (gRPC between nodes)', 7947, 'listen-peer-urls'),
   raftEndpointAdvertise: advertiseOption('Raft', 'initial-advertise-peer-urls'),
   managementEndpoint: listenOption('management by funkctl and other gRPC clients', 7948, 'api-addr'),
   managementEndpointAdvertise: advertiseOption('management'),
-  livenessEndpoint: listenOption('liveness pings, UDP', 7949),
+  livenessEndpoint: listenOption('liveness pings (UDP)', 7949),
   livenessEndpointAdvertise: advertiseOption('liveness'),
-  httpEndpoint: listenOption('metrics, health checks and Prometheus service discovery, HTTP', 7950),
+  httpEndpoint: listenOption('the console, metrics, health checks and Prometheus service discovery (HTTP)', 7950),
   httpEndpointAdvertise: advertiseOption('HTTP'),
   ...CLIENT_OPTIONS,
   ...PROGRAM_OPTIONS,
@@ -363,32 +363,32 @@ const TABLE: OptionTable<OptionValues> = {
   ...APPLICATION_OPTIONS,
   serfRpcAddr: option(bindEndpoint().optional(), {
     group: 'Endpoints',
-    text: 'listen address for the RPC of the Serf agent, which the program `serf` uses; a port alone is opened on 127.0.0.1',
+    text: 'listen address for the Serf agent RPC, which the `serf` command uses; an address without a host binds to 127.0.0.1',
     expected: 'host:port or :port',
     valueName: 'host:port',
     fallback: 'off; Serf agents use 127.0.0.1:7373',
   }),
   serfRpcAuth: option(matching(/^\S{1,256}$/).optional(), {
     group: 'Endpoints',
-    text: 'key that clients of the Serf agent RPC must send',
-    expected: 'a key of 1 to 256 characters without blanks',
+    text: 'authentication key that Serf agent RPC clients must send',
+    expected: 'a key of 1 to 256 characters without whitespace',
     valueName: 'key',
-    fallback: 'none: anyone who can connect controls the node',
+    fallback: 'none, so anyone who can connect controls the node',
   }),
   serfRpcOpen: switchOption(false, {
     group: 'Endpoints',
-    text: 'allow the Serf agent RPC to listen beyond loopback without a key',
+    text: 'allow the Serf agent RPC to listen on a non-loopback address without a key',
   }),
   serfDiscover: option(matching(/^[A-Za-z0-9_-]{1,57}$/).optional(), {
-    group: 'Finding others',
-    text: 'find and join Serf agents that run with `-discover` and this name, by mDNS',
+    group: 'Discovery',
+    text: 'use mDNS to find and join Serf agents that run with `-discover` and this name',
     expected: 'a name of at most 57 letters, digits, "-" and "_"',
     valueName: 'name',
     fallback: 'not set',
   }),
   snapshot: option(matching(/^[^\0]+$/).optional(), {
-    group: 'Finding others',
-    text: 'save the known members in this file, in the format of Serf, and rejoin through them after a crash',
+    group: 'Discovery',
+    text: "save the known members to this file in Serf's format, and rejoin through them after a crash",
     expected: 'a path',
     valueName: 'file',
     fallback: 'none',
@@ -398,12 +398,12 @@ const TABLE: OptionTable<OptionValues> = {
     ],
   }),
   rejoinAfterLeave: switchOption(false, {
-    group: 'Finding others',
-    text: 'rejoin through the snapshot after an orderly stop, too',
+    group: 'Discovery',
+    text: 'also rejoin through the snapshot after a graceful shutdown',
   }),
   eventHandler: option(handlerSpecs().default([]), {
     group: 'Monitoring',
-    text: 'run a shell script on events, with the environment and input that a Serf agent gives it; events: member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query, query:NAME',
+    text: 'run a shell script on events, with the same environment and input as under a Serf agent; events: member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query, query:NAME',
     expected: '[event,…=]script',
     valueName: '[events=]script',
     fallback: 'none',
@@ -411,7 +411,7 @@ const TABLE: OptionTable<OptionValues> = {
   }),
   thread: option(choice(['own', 'caller']).optional(), {
     group: 'Monitoring',
-    text: 'own: run the node in a thread of its own, which no other code can block; caller: in the main thread of the program',
+    text: "own runs the node in a dedicated thread that other code cannot block; caller runs it in the program's main thread",
     expected: 'own or caller',
     valueName: 'thread',
     fallback: 'caller in the program, own in the library',
@@ -420,14 +420,14 @@ const TABLE: OptionTable<OptionValues> = {
   ...COALESCING_OPTIONS,
   metrics: option(choice(['prometheus', 'none'], { blackhole: 'none' }).default('prometheus'), {
     group: 'Monitoring',
-    text: 'serve metrics for Prometheus at /metrics, or none',
+    text: 'prometheus serves metrics at /metrics; none disables them',
     expected: 'prometheus or none (blackhole)',
     valueName: 'sink',
     fallback: 'prometheus',
   }),
   logLevel: option(choice(['trace', 'debug', 'info', 'warn', 'error']).default('info'), {
     group: 'Monitoring',
-    text: 'lowest level of the log lines to write',
+    text: 'minimum level of log messages',
     expected: 'trace, debug, info, warn or error',
     valueName: 'level',
     fallback: 'info',
@@ -438,7 +438,7 @@ const TABLE: OptionTable<OptionValues> = {
   }),
   logFormat: option(choice(['auto', 'text', 'json']).default('auto'), {
     group: 'Monitoring',
-    text: 'format of the log; auto: text on a terminal, else JSON',
+    text: 'log format; auto uses text on a terminal and JSON otherwise',
     expected: 'auto, text or json',
     valueName: 'format',
     fallback: 'auto',
@@ -453,6 +453,11 @@ export function optionMeta(key: OptionKey): OptionMeta {
 
 /** `clusterName` → `cluster-name`: the flag, and the key in YAML. */
 export function optionName(key: OptionKey): string {
+  return optionMeta(key).renamedTo ?? releasedName(key);
+}
+
+/** The name under which an option was first released. `funknode config --json` always has it. */
+export function releasedName(key: OptionKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 

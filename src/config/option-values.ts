@@ -2,6 +2,7 @@
 import { type HandlerSpec, parseHandlerSpec } from '../servers/events/handler-spec.ts';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
+import { parseDuration } from '../model/text/durations.ts';
 import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
 import { Refusal, Schema } from './schema.ts';
@@ -9,8 +10,6 @@ import { Refusal, Schema } from './schema.ts';
 /** Default port of gossip. */
 export const GOSSIP_PORT = 7946;
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/;
 const SRV_NAME = /^_[A-Za-z0-9-]+\._(?:tcp|udp)\.[A-Za-z0-9._-]+$/;
 const URL_TEXT = /^https?:\/\/(.*?)\/?$/;
 /** With at least one letter: addresses are no names. */
@@ -95,17 +94,11 @@ export function choice<Name extends string>(
 /** Milliseconds as a number, or a text such as `150ms`, `2s`, `5m`. */
 export function duration(lowMs: number, highMs: number): Schema<number> {
   return new Schema<number>((value) => {
-    const ms = typeof value === 'number' ? value : durationMs(plainText(value));
+    const ms = typeof value === 'number' ? value : parseDuration(plainText(value));
     if (ms !== undefined && ms >= lowMs && ms <= highMs) return ms;
     const isBare = typeof value === 'string' && /^\d+$/.test(value);
     return new Refusal(isBare ? `add a unit: ${value}ms or ${value}s` : '');
   });
-}
-
-/** `150ms` → 150; undefined when it is no duration. */
-export function durationMs(text: string): number | undefined {
-  const match = DURATION.exec(text);
-  return match === null ? undefined : Number(match[1]) * (UNIT_MS[match[2] as string] as number);
 }
 
 /** A fraction such as `0.02`, or `2%`. */
@@ -142,7 +135,7 @@ function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoin
     const [one, ...others] = (Array.isArray(value) ? value : [value]).flatMap((part: unknown) =>
       typeof part === 'string' ? part.split(',') : [part],
     );
-    if (others.length > 0) return new Refusal('a node has one such address');
+    if (others.length > 0) return new Refusal('only one address is allowed');
     const given = typeof one === 'object' && one !== null ? (one as Partial<Endpoint>) : undefined;
     const text =
       given === undefined
@@ -150,7 +143,7 @@ function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoin
         : `${bracketed(plainText(given.host))}:${plainText(given.port)}`;
     const parsed = parse(text);
     if (parsed !== undefined && (parsed.host === '' || HOST.test(parsed.host))) return parsed;
-    if (/^\d{1,5}$/.test(text)) return new Refusal(`to give only a port, write :${text}`);
+    if (/^\d{1,5}$/.test(text)) return new Refusal(`for a port alone, write :${text}`);
     return new Refusal(endpointFault(text) ?? '');
   });
 }
@@ -165,7 +158,8 @@ function bracketed(host: string): string {
  */
 export function joinAddresses(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
-    const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
+    const parts = wordsIn(value);
+    if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/(?<=^https?:.*)\/$/, ''));
     const bad = addresses.find((address) => !isJoinAddress(address) && !isHttpAddress(address));
     if (bad !== undefined) return new Refusal(faultOf(bad, addresses));
@@ -176,7 +170,8 @@ export function joinAddresses(): Schema<readonly string[]> {
 /** URLs, as a list or separated by commas: `http://host:port` or `https://host:port`. */
 export function httpAddresses(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
-    const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
+    const parts = wordsIn(value);
+    if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/\/$/, ''));
     const bad = addresses.find((address) => !isHttpAddress(address));
     if (bad !== undefined) return new Refusal(faultOf(bad.replace(/^https?:\/\//, ''), addresses));
@@ -184,11 +179,22 @@ export function httpAddresses(): Schema<readonly string[]> {
   });
 }
 
+/** Splits a string, or each string of a list, at commas and white space. */
+function wordsIn(value: unknown): readonly string[] | Refusal {
+  const items: readonly unknown[] = Array.isArray(value) ? value : [value];
+  if (items.some(isRecord)) return new Refusal('expected a list, not a map');
+  return items.flatMap((item) => plainText(item).split(/[\s,]+/));
+}
+
+function isRecord(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
 /** Among several addresses, names the bad one. */
 function faultOf(bad: string, given: readonly string[]): string {
   const fault = endpointFault(bad);
   if (given.length === 1) return fault ?? '';
-  return fault === undefined ? `"${bad}" is not` : `"${bad}": ${fault}`;
+  return fault === undefined ? `"${bad}" is invalid` : `"${bad}": ${fault}`;
 }
 
 function isHttpAddress(text: string): boolean {
@@ -200,7 +206,8 @@ function isHttpAddress(text: string): boolean {
 /** Networks such as `10.0.0.0/8`, as a list or separated by commas. */
 export function networks(): Schema<readonly IpNetwork[]> {
   return new Schema<readonly IpNetwork[]>((value) => {
-    const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
+    const parts = wordsIn(value);
+    if (parts instanceof Refusal) return parts;
     const all: IpNetwork[] = [];
     for (const part of parts.filter((text) => text !== '')) {
       const network = parseNetwork(part);
@@ -214,10 +221,11 @@ export function networks(): Schema<readonly IpNetwork[]> {
 /** Names of hosts, as a list or separated by commas: in lower case, without a dot at the end. */
 export function hostNames(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
-    const parts = (Array.isArray(value) ? value : [value]).flatMap((part) => plainText(part).split(/[\s,]+/));
+    const parts = wordsIn(value);
+    if (parts instanceof Refusal) return parts;
     const names = parts.filter((part) => part !== '').map((part) => part.toLowerCase().replace(/\.$/, ''));
     const bad = names.find((name) => !HOST_NAME.test(name));
-    return bad === undefined ? [...new Set(names)] : new Refusal(names.length === 1 ? '' : `"${bad}" is not`);
+    return bad === undefined ? [...new Set(names)] : new Refusal(names.length === 1 ? '' : `"${bad}" is invalid`);
   });
 }
 
@@ -225,8 +233,10 @@ export function hostNames(): Schema<readonly string[]> {
 export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
   return new Schema<readonly HandlerSpec[]>((value) => {
     const specs: HandlerSpec[] = [];
-    for (const text of Array.isArray(value) ? value : [value]) {
-      const spec = parseHandlerSpec(plainText(text));
+    const items: readonly unknown[] = Array.isArray(value) ? value : [value];
+    // In YAML, `- member-join: script` is a map.
+    for (const text of items.flatMap((item) => (isRecord(item) ? pairsIn(item) : [plainText(item)]))) {
+      const spec = parseHandlerSpec(text);
       if (typeof spec === 'string') return new Refusal(spec);
       specs.push(spec);
     }
@@ -246,6 +256,9 @@ function isJoinAddress(text: string): boolean {
 /** `key=value` texts, as a list or separated by commas, an object, or a list of objects. The last value of a key wins. */
 export function tagMap(): Schema<ReadonlyMap<string, string>> {
   return new Schema<ReadonlyMap<string, string>>((value) => {
+    const keys = (Array.isArray(value) ? value : [value]).filter(isRecord).flatMap((part) => Object.keys(part));
+    const ambiguous = keys.find((key) => key.includes('='));
+    if (ambiguous !== undefined) return new Refusal(`the key "${ambiguous}" contains "="`);
     const pairs = pairsIn(value);
     const bad = pairs.find((pair) => !/^[^=\s]+=/.test(pair));
     if (bad !== undefined) return new Refusal(`"${bad}" has no key or no "="`);
@@ -267,9 +280,10 @@ export function namedUrls(name: RegExp): Schema<ReadonlyMap<string, string>> {
       ];
     });
     const bad = pairs.findIndex(([key, url]) => !name.test(key) || !isHttpAddress(url));
-    if (bad !== -1) return new Refusal(`"${pairsIn(value)[bad]}" is not`);
-    const twice = pairs.find(([key], at) => pairs.findIndex(([other]) => other === key) !== at);
-    if (twice !== undefined) return new Refusal(`"${twice[0]}" is there twice`);
+    if (bad !== -1) return new Refusal(`"${pairsIn(value)[bad]}" is invalid`);
+    const lastAt = new Map(pairs.map(([key], at) => [key, at]));
+    const twice = pairs.find(([key], at) => lastAt.get(key) !== at);
+    if (twice !== undefined) return new Refusal(`"${twice[0]}" appears twice`);
     return new Map(pairs);
   });
 }

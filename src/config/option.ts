@@ -1,4 +1,5 @@
 /** What one row of the option table says, and makers for the usual kinds of rows, which write bounds and default only once. */
+import { formatExactDuration } from '../model/text/durations.ts';
 import { duration, toggle, whole } from './option-values.ts';
 import type { Schema } from './schema.ts';
 
@@ -13,11 +14,11 @@ export interface OptionAlias {
 export interface OptionMeta {
   readonly group:
     | 'Cluster'
-    | 'Finding others'
+    | 'Discovery'
     | 'Shards'
     | 'Standalone etcd'
     | 'Data'
-    | 'Encryption'
+    | 'Security'
     | 'Gossip'
     | 'Endpoints'
     | 'Monitoring';
@@ -29,7 +30,7 @@ export interface OptionMeta {
   /** The default as help and documentation print it. */
   readonly fallback: string;
   readonly isRepeatable?: boolean;
-  /** Listed by `--help-all` only. */
+  /** `--help-all` lists it at the end of its group. */
   readonly isAdvanced?: boolean;
   /** `funknode config` and errors never print the value. */
   readonly isSecret?: boolean;
@@ -38,6 +39,8 @@ export interface OptionMeta {
   /** The option is accepted for compatibility and changes nothing: why. */
   readonly idle?: string;
   readonly aliases?: readonly OptionAlias[];
+  /** The documented name, if the option was renamed after a release. The name that its key gives stays valid. */
+  readonly renamedTo?: string;
 }
 
 export interface Option<Value> {
@@ -49,7 +52,7 @@ export type OptionTable<Values> = { readonly [Key in keyof Values]: Option<Value
 
 /** The lowest and the highest value. */
 type Range = readonly [low: number, high: number];
-type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases'>;
+type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases' | 'renamedTo'>;
 
 export function option<Value>(schema: Schema<Value>, meta: OptionMeta): Option<Value> {
   return { schema, meta };
@@ -67,7 +70,12 @@ export function countOption(range: Range, usual: number, described: Described): 
 
 /** Range and default in milliseconds. */
 export function durationOption(range: Range, usualMs: number, described: Described): Option<number> {
-  const meta = { ...described, expected: durationsText(range), valueName: 'duration', fallback: durationText(usualMs) };
+  const meta = {
+    ...described,
+    expected: durationsText(range),
+    valueName: 'duration',
+    fallback: formatExactDuration(usualMs),
+  };
   return { schema: duration(...range).default(usualMs), meta };
 }
 
@@ -76,10 +84,5 @@ export function countsText([low, high]: Range): string {
 }
 
 export function durationsText([low, high]: Range): string {
-  return `a duration from ${durationText(low)} to ${durationText(high)}`;
-}
-
-export function durationText(ms: number): string {
-  if (ms >= 3_600_000 && ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
-  return ms >= 1_000 && ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
+  return `a duration from ${formatExactDuration(low)} to ${formatExactDuration(high)}`;
 }

@@ -1,9 +1,12 @@
 /** Options of the program `funknode`, which the library does not have: files around the node, and what happens once at a start. */
 import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from './option.ts';
 import { duration, paths, pathOrNone } from './option-values.ts';
+import { Refusal, Schema } from './schema.ts';
 
 export interface ProgramValues {
   readonly forceNewCluster: boolean;
+  /** As in RFC 3339. */
+  readonly tokenFloor: string | undefined;
   readonly signalUpgrade: boolean;
   readonly homeDir: string | undefined;
   readonly logDir: string | undefined;
@@ -24,39 +27,48 @@ export const OBJECT_PREFIX = '/config/objects/';
 
 export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   forceNewCluster: switchOption(false, {
-    group: 'Finding others',
-    text: 'when most voters are lost for good: make this node the only voter of a new cluster with its data. Once for a data directory, and only if no other voter answers for 10 s; `funknode recover force-new-cluster` does it by hand',
+    group: 'Discovery',
+    text: "after permanently losing a majority of the voters, create a new cluster from this node's data, with this node as the only voter. Applies once per data directory, and only if no other voter responds within 10 s; `funknode recover force-new-cluster` is the manual equivalent",
     isAdvanced: true,
+  }),
+  tokenFloor: option(new Schema((given) => (isTimestamp(given) ? given : new Refusal())).optional(), {
+    group: 'Discovery',
+    text: 'with --force-new-cluster: derive the first fencing tokens from this time, if the clock cannot be trusted',
+    expected: 'a timestamp with a time zone, such as 2027-01-31T12:00:00Z',
+    valueName: 'time',
+    fallback: 'the current time',
+    isAdvanced: true,
+    mayBeEmpty: true,
   }),
   signalUpgrade: switchOption(false, {
     group: 'Monitoring',
-    text: 'ask the running node with this data directory to stop as soon as the cluster permits a restart, so that its supervisor starts the new version; then exit',
+    text: 'signal the node that runs on this data directory to stop as soon as the cluster permits a restart, so that its supervisor starts the new version; then exit',
     isAdvanced: true,
   }),
   homeDir: fileOption('Data', {
-    text: 'folder to which relative paths of --data-dir, --wal-dir, --log-dir and --snapshot refer',
-    expected: 'a folder',
+    text: 'base directory for relative paths in --data-dir, --wal-dir, --log-dir and --snapshot',
+    expected: 'a directory',
     fallback: 'the working directory',
   }),
   logDir: fileOption('Monitoring', {
-    text: 'also write the log to funknode.log in this folder; at 64 MiB it is renamed to funknode.log.1, which is replaced',
-    expected: 'a folder',
+    text: 'also write the log to funknode.log in this directory; at 64 MiB it is rotated to funknode.log.1, replacing the previous one',
+    expected: 'a directory',
     fallback: 'stderr only',
   }),
   cpuProfileFile: fileOption('Monitoring', {
-    text: 'write a profile of processor time to this file when the node stops, in the format of Chrome (.cpuprofile)',
+    text: "write a CPU profile to this file when the node stops, in Chrome's .cpuprofile format",
     expected: 'a file',
     fallback: 'none',
   }),
   memoryProfileFile: fileOption('Monitoring', {
-    text: 'write a profile of memory to this file when the node stops, in the format of Chrome (.heapprofile)',
+    text: "write a heap profile to this file when the node stops, in Chrome's .heapprofile format",
     expected: 'a file',
     fallback: 'none',
   }),
   initialObjectConfigFiles: option(paths(), {
     group: 'Data',
-    text: `YAML or JSON files with objects, each with a \`name\`: a key ${OBJECT_PREFIX}NAME with the object as JSON is created for each that has none`,
-    expected: 'a file, with commas between several',
+    text: `YAML or JSON files of objects that each have a \`name\`; each object is stored as JSON under the key ${OBJECT_PREFIX}NAME, unless that key exists`,
+    expected: 'a file, or a comma-separated list',
     valueName: 'file',
     fallback: 'none',
     isRepeatable: true,
@@ -65,7 +77,7 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   }),
   objectsDumpInterval: option(duration(1_000, 86_400_000).optional(), {
     group: 'Data',
-    text: `how often to write the objects below ${OBJECT_PREFIX} to ${DUMP_FILE} in the home directory, which --initial-object-config-files takes again`,
+    text: `how often to write the objects under ${OBJECT_PREFIX} to ${DUMP_FILE} in the home directory, in a format that --initial-object-config-files can read`,
     expected: 'a duration from 1s to 24h',
     valueName: 'duration',
     fallback: 'never',
@@ -74,11 +86,11 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   }),
   maxCallSendMsgSize: idleOption(
     countOption([0, Number.MAX_SAFE_INTEGER], 0, { group: 'Data', text: '' }),
-    'nodes split what they send each other by themselves',
+    'nodes split large messages automatically',
   ),
   statusUpdateMaxBatchSize: idleOption(
     countOption([0, Number.MAX_SAFE_INTEGER], 0, { group: 'Data', text: '' }),
-    'the status of members is spread by gossip, not written to the store',
+    'member status is spread by gossip, not written to the store',
   ),
   disableAccess: idleOption(
     switchOption(false, { group: 'Monitoring', text: '', aliases: [{ name: 'disable-access-log' }] }),
@@ -86,14 +98,25 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   ),
 };
 
+/** As in RFC 3339: without a zone it would mean different times on different machines. */
+function isTimestamp(given: unknown): given is string {
+  const form = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/;
+  return typeof given === 'string' && form.test(given) && !Number.isNaN(Date.parse(given));
+}
+
 function fileOption(
   group: OptionMeta['group'],
   described: Pick<OptionMeta, 'text' | 'expected' | 'fallback'>,
 ): Option<string | undefined> {
-  const valueName = described.expected === 'a folder' ? 'folder' : 'file';
+  const valueName = described.expected === 'a directory' ? 'directory' : 'file';
   return option(pathOrNone(), { group, valueName, isAdvanced: true, mayBeEmpty: true, ...described });
 }
 
 function idleOption<Value>({ schema, meta }: Option<Value>, idle: string): Option<Value> {
-  return option(schema, { ...meta, text: `accepted, and without effect: ${idle}`, idle, isAdvanced: true });
+  return option(schema, {
+    ...meta,
+    text: `accepted for compatibility and ignored, because ${idle}`,
+    idle,
+    isAdvanced: true,
+  });
 }

@@ -25,50 +25,50 @@ export interface SecurityValues {
 
 export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   secure: switchOption(false, {
-    group: 'Encryption',
-    text: 'create a secured cluster: TLS on every port, and nobody may do anything without a credential. For the first start of the first node; it prints the command for the others. On a node of a running cluster it begins to secure that one',
+    group: 'Security',
+    text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use it for the first start of the first node, which prints the command for the others. On a node of a running cluster, it starts securing that cluster',
   }),
   token: option(matching(/^\S[^\0\n]*$/).optional(), {
-    group: 'Encryption',
-    text: 'join a secured cluster with this token, for the first start of a node; `funkctl token create` makes one. A file that has it keeps it out of the list of processes',
-    expected: 'a token, which begins with fnk1-, or a file',
+    group: 'Security',
+    text: 'token with which a node joins a secured cluster on its first start; create one with `funkctl token create`. Pass a file that contains the token to keep it out of the process list',
+    expected: 'a token starting with fnk1-, or a file',
     valueName: 'token',
     fallback: 'none',
     isSecret: true,
   }),
   caFile: fileOption(
-    'certificates of your own authority, in PEM: nodes and users of the cluster show one of it',
+    'certificates of your own CA, in PEM format; nodes and users must present a certificate signed by it',
     'ca.crt',
   ),
   certFile: fileOption(
-    'certificate of this node by your own authority, in PEM, with those between it and the authority',
+    "this node's certificate, signed by your own CA and followed by any intermediates, in PEM format",
     'tls.crt',
   ),
-  keyFile: fileOption('private key of that certificate, in PEM', 'tls.key'),
+  keyFile: fileOption('private key for --cert-file, in PEM format', 'tls.key'),
   tls: switchOption(false, {
-    group: 'Encryption',
-    text: 'with --cert-file and --key-file, and without --ca-file: speak TLS on the management port alone; the others stay without. The certificate is followed by those that lead to its authority, and `funkctl --ca-file` takes the last of them',
+    group: 'Security',
+    text: 'enable TLS on the management port only; use it with --cert-file and --key-file, and without --ca-file. The certificate file must contain the chain up to the CA; pass the last certificate to `funkctl --ca-file`',
     isAdvanced: true,
   }),
   plainConnections: option(choice(['refused', 'accepted', 'sent']).default('refused'), {
-    group: 'Encryption',
-    text: 'with certificates of your own, while a running cluster gets them: sent: connect without TLS, and accept both; accepted: connect by TLS, and accept both; refused: TLS alone. "funkctl secure" ends it',
+    group: 'Security',
+    text: 'stage of migrating a running cluster to your own certificates: sent connects without TLS and accepts both; accepted connects with TLS and accepts both; refused allows only TLS. `funkctl secure` completes the migration',
     expected: 'refused, accepted or sent',
-    valueName: 'what',
+    valueName: 'stage',
     fallback: 'refused',
     isAdvanced: true,
   }),
   encrypt: option(gossipKey().optional(), {
-    group: 'Encryption',
-    text: 'encrypt gossip with this key, the same on all nodes; keys changed later are lost at a restart, use --keyring-file to keep them',
+    group: 'Security',
+    text: 'encrypt gossip with this key, which must be the same on all nodes; later key changes are lost on restart unless you use --keyring-file',
     expected: 'a key of 16, 24 or 32 bytes in base64',
     valueName: 'key',
     fallback: 'gossip is not encrypted',
     isSecret: true,
   }),
   keyringFile: option(matching(/^.+$/).optional(), {
-    group: 'Encryption',
-    text: 'encrypt gossip with the keys in this file, a JSON array with the primary key first; key changes are saved there',
+    group: 'Security',
+    text: 'encrypt gossip with the keys in this file, a JSON array with the primary key first; key changes are saved to it',
     expected: 'a file',
     valueName: 'file',
     fallback: 'gossip is not encrypted',
@@ -77,9 +77,9 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
 
 /** `usual`: the name that cert-manager gives the file. */
 function fileOption(text: string, usual: string): Option<string | undefined> {
-  const described = `${text}; ${usual} of cert-manager. Read again when it changes`;
+  const described = `${text} (${usual} in cert-manager). Reloaded when it changes`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
-  return option(matching(/^.+$/).optional(), { group: 'Encryption', ...meta });
+  return option(matching(/^.+$/).optional(), { group: 'Security', ...meta });
 }
 
 export function securityProblems(
@@ -93,26 +93,26 @@ export function securityProblems(
   const given = [caFile, certFile, keyFile].filter((path) => path !== undefined).length;
   const isForManagement = config.tls && caFile === undefined;
   const [own, key] = [placeOf('certFile'), placeOf('keyFile')];
-  if (isForManagement && given !== 2) problems.push(`${placeOf('tls')}: needs ${own} and ${key}`);
+  if (isForManagement && given !== 2) problems.push(`${placeOf('tls')}: requires ${own} and ${key}`);
   else if (!isForManagement && given % 3 !== 0)
     problems.push(
-      `${placeOf('caFile')}, ${own} and ${key}: give all three or none; for TLS on the management port alone, ${placeOf('tls')} takes the last two`,
+      `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with the last two`,
     );
   if (given === 3 && config.encrypt === undefined && config.keyringFile === undefined)
     problems.push(
-      `${placeOf('certFile')}: gossip has no TLS, and needs a key of your own, too: give ${placeOf('keyringFile')}, the same on all nodes; "funkctl keygen" makes a key`,
+      `${placeOf('certFile')}: gossip does not use TLS, so it also requires a key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
     );
   if (given > 0 && (secure || token !== undefined))
     problems.push(
-      `${secure ? first : second}: not together with ${placeOf('certFile')}: either the cluster has an authority of its own, or you have one`,
+      `${secure ? first : second}: cannot be used with ${placeOf('certFile')}: use either the built-in CA or your own`,
     );
   if (secure && token !== undefined)
-    problems.push(`${first} creates a cluster, and ${second} joins one: give one or the other, not both`);
+    problems.push(`${first} creates a cluster, and ${second} joins one: use one or the other, not both`);
   if (secure && config.kind !== 'voter')
     problems.push(`${first}: only a voter can create a cluster, and ${placeOf('role')} is ${config.kind}`);
   if ((secure || token !== undefined) && values.etcdEndpoints.length > 0)
     problems.push(
-      `${secure ? first : second}: not together with ${placeOf('etcdEndpoints')}, which has no place for users and tokens; certificates of your own are possible: ${placeOf('certFile')}`,
+      `${secure ? first : second}: cannot be used with ${placeOf('etcdEndpoints')}, which cannot store users and tokens; use your own certificates instead, with ${placeOf('certFile')}`,
     );
   return problems;
 }

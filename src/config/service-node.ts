@@ -15,6 +15,7 @@ const NOT_OF_A_SEED: readonly OptionKey[] = [
   'secure',
   'autoJoin',
   'voters',
+  'minVoters',
   'shards',
   'noShards',
   'lease',

@@ -1,6 +1,6 @@
 /** Options about when a node has shards, and about the application beside it. */
 import { countOption, durationOption, option, type OptionTable, switchOption } from './option.ts';
-import type { DurationOption } from './node-config.ts';
+import type { DurationOption } from './node-options.ts';
 import { matching } from './option-values.ts';
 
 export interface ApplicationValues {
@@ -16,20 +16,33 @@ export interface ApplicationValues {
 /** For {@link NodeOptions}. */
 export interface ApplicationOptions {
   /**
-   * Check the application beside this node; while it fails, its shards are on other nodes. `http://…` or `https://…`: an answer with a status below 400 is
-   * well. `heartbeat`: a call of `heartbeat()` between two checks. Any other text is a command, which is well when it ends with 0. Default: no check.
+   * A health check of the application; while it fails, this node's shards are on other nodes. An `http://` or
+   * `https://` URL must respond with a status below 400. `heartbeat` requires a call of `heartbeat()` between two
+   * checks. Any other string is a command, which must exit with 0. Default: no check.
    */
   readonly appCheck?: string | undefined;
-  /** Between two checks: 100 ms to 10 min. Default 2 s. */
+  /**
+   * The interval between health checks, and the timeout of each. In milliseconds or as a duration string, from 100 ms
+   * to 10 min. Default: 2 s.
+   */
   readonly appCheckInterval?: DurationOption | undefined;
-  /** Failed checks in a row after which the shards move: 2 to 100. Default 3. */
+  /**
+   * The number of consecutive failed checks after which the shards move away, and of successful ones after which they
+   * return, from 2 to 100. Default: 3.
+   */
+  readonly appCheckThreshold?: number | undefined;
+  /** The former name of `appCheckThreshold`, which takes precedence. Default: 3. */
   readonly appCheckPatience?: number | undefined;
   /**
-   * The deployment that this process is of, such as a build number. In a rolling update shards leave only nodes that stop, and go to the newest deployment.
-   * A larger number is newer; of other names the one that appeared last. Default: none.
+   * The deployment to which this process belongs, such as a build number. During a rolling update, shards leave only
+   * nodes that stop, and move to the newest deployment. A larger number is newer; among other names, the one that
+   * appeared last is the newest. Default: none.
    */
   readonly deployment?: string | number | undefined;
-  /** `/healthz` fails when the node has had no lease for so long: 0 ms to 24 h. Default 0 ms: never. */
+  /**
+   * Makes `/healthz` fail when the node has had no lease for this long. In milliseconds or as a duration string, from 0
+   * to 24 h. Default: 0, which disables this.
+   */
   readonly healthzLease?: DurationOption | undefined;
 }
 
@@ -39,29 +52,31 @@ const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   appCheck: option(matching(CHECK).optional(), {
     group: 'Shards',
-    text: 'check the application beside this node: while it fails, its shards are on other nodes',
+    text: "health check of the application that runs with this node; while it fails, the node's shards are moved to other nodes",
     expected: 'http://host:port/path, a command, or heartbeat',
     valueName: 'check',
     fallback: 'no check',
   }),
   appCheckInterval: durationOption([100, 600_000], 2_000, {
     group: 'Shards',
-    text: 'time between two checks of the application, and the longest time that one may take',
+    text: 'interval between application health checks, and the timeout of each',
   }),
   appCheckPatience: countOption([2, 100], 3, {
     group: 'Shards',
-    text: 'number of failed checks in a row after which the shards move, and of successful ones after which they come back',
+    text: 'number of consecutive failed checks after which the shards move away, and of successful checks after which they return',
+    renamedTo: 'app-check-threshold',
+    aliases: [{ name: 'app-check-patience' }],
   }),
   deployment: option(matching(/^[A-Za-z0-9._+-]{1,64}$/).optional(), {
     group: 'Shards',
-    text: 'deployment that this node is of, such as a build number: in a rolling update shards leave only nodes that stop, and go to the newest deployment; a larger number is newer, of other names the last to appear',
+    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards leave only nodes that stop, and move to the newest deployment. A larger number is newer; among other names, the last to appear is the newest',
     expected: 'a number, or a name of letters, digits, ".", "_", "+" and "-"',
     valueName: 'name',
     fallback: 'none',
   }),
   healthzLease: durationOption([0, 86_400_000], 0, {
     group: 'Monitoring',
-    text: 'let /healthz fail when this node has had no lease for so long, for a supervisor that restarts it then; 0ms: never',
+    text: 'make /healthz fail when this node has had no lease for this long, so that a supervisor restarts it; 0ms disables this',
   }),
 };
 
@@ -73,17 +88,17 @@ export interface ShardValues {
 }
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
-  noShards: switchOption(false, { group: 'Shards', text: 'own no shards' }),
+  noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'time that a node has to finish its work on shards that move away; if it takes longer, it loses its lease, and with it all its shards',
+    text: 'how long a node may take to release shards that are moving away; if it takes longer, it loses its lease and all its shards',
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
-    text: 'a node that fails twice within five minutes gets no shards for this long; each further failure doubles the time, up to eightfold; 0ms: off',
+    text: 'how long a node gets no shards after failing twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
   }),
   restartGrace: durationOption([0, 600_000], 0, {
     group: 'Shards',
-    text: 'after an orderly stop, keep the shards of a node for it this long, so that a quick restart moves none; requests for these shards wait meanwhile; 0ms: off, others take over first',
+    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart moves none; requests for them wait meanwhile. With 0ms, other nodes take over before it stops",
   }),
 };

@@ -13,22 +13,22 @@ export interface StorageValues {
 export const STORAGE_OPTIONS: OptionTable<StorageValues> = {
   dataDir: option(matching(/^.+$/).optional(), {
     group: 'Data',
-    text: 'directory for the Raft log, snapshots and the node id',
-    expected: 'a folder',
-    valueName: 'folder',
+    text: 'directory for the Raft log, snapshots and the node ID',
+    expected: 'a directory',
+    valueName: 'directory',
     fallback: '~/.local/state/funknode/<cluster-name>/<n>, the first that no running node uses',
     aliases: [{ name: 'raft-disk-store' }],
   }),
   walDir: option(pathOrNone(), {
     group: 'Data',
-    text: 'folder for the Raft log of a new node, such as one on a faster disk',
-    expected: 'a folder',
-    valueName: 'folder',
+    text: 'directory for the Raft log of a new node, for example on a faster disk',
+    expected: 'a directory',
+    valueName: 'directory',
     fallback: 'in the data directory',
     mayBeEmpty: true,
   }),
   inMemory: switchOption(false, {
     group: 'Data',
-    text: 'write nothing to disk; after a restart the node is a new one',
+    text: 'write nothing to disk; after a restart, the node is a new member',
   }),
 };

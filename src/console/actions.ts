@@ -1,6 +1,7 @@
 /** What an operator can do from the page: each with its plan, its words, and the command that does the same. */
 import type { ManagementRight } from '../model/access.ts';
 import type { MemberRow } from './member-rows.ts';
+import { shellOperand, shellWord } from '../model/printed-text.ts';
 
 export interface Action {
   readonly name: string;
@@ -18,11 +19,6 @@ export interface Action {
   readonly unlessSucceeded?: string;
 }
 
-/** As a shell takes it: names and reasons may have blanks and quotes. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
-}
-
 /** How long a permit to restart lasts at most, as `funkctl` asks for it. */
 const PERMIT_MS = 300_000;
 
@@ -31,6 +27,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
   const isAlive = status === 'alive';
   const node = { nodeId: name };
   const word = shellWord(name);
+  const operand = shellOperand(name);
   return [
     ...(isAlive && shards > 0
       ? [
@@ -38,7 +35,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
             name: 'Drain',
             right: 'operate' as const,
             text: `All shards of ${name} move to other nodes. It gets none until it is undrained, or starts again.`,
-            command: `funkctl drain ${word}`,
+            command: `funkctl drain ${operand}`,
             method: 'funk.v1.Node/Drain',
             request: node,
             plan: { change: { exclude: [name] } },
@@ -51,7 +48,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
             name: 'Undrain',
             right: 'operate' as const,
             text: `${name} may own shards again, and gets its share, unless it was started with --no-shards.`,
-            command: `funkctl undrain ${word}`,
+            command: `funkctl undrain ${operand}`,
             method: 'funk.v1.Node/Undrain',
             request: node,
             plan: { joined: [name] },
@@ -97,7 +94,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
       name: 'Remove',
       right: 'admin' as const,
       text: `${name} is taken out of the cluster for good: no vote, no shards. ${isAlive ? 'It still runs, so stop it. If it is to come back, drain it instead.' : 'Do this when it will not return.'}`,
-      command: `funkctl node rm ${word}`,
+      command: `funkctl node rm ${operand}`,
       method: 'funk.v1.Node/RemoveNode',
       request: node,
       plan: { without: [name] },

@@ -36,12 +36,4 @@ export function levelOf(pairs: readonly KeyPair[], prefix: string): KeyLevel {
   return { folders: [...counts].map(([folder, count]) => ({ prefix: folder, count })), keys };
 }
 
-/** The first and the last of all keys with the prefix, as bytes: the end is not among them. */
-export function rangeOf(prefix: Uint8Array): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
-  const at = prefix.findLastIndex((byte) => byte < 0xff);
-  // A zero byte stands for no end.
-  if (at === -1) return { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: Uint8Array.of(0) };
-  const rangeEnd = prefix.slice(0, at + 1);
-  rangeEnd[at] = (rangeEnd[at] ?? 0) + 1;
-  return { key: prefix, rangeEnd };
-}
+export { prefixRange as rangeOf } from '../model/prefix-range.ts';

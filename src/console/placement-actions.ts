@@ -1,8 +1,9 @@
 /** What an operator can do about the shards of the whole cluster, and about who holds a lock. */
-import { type Action, shellWord } from './actions.ts';
+import type { Action } from './actions.ts';
 import type { SettingsPart } from './messages.ts';
 import type { ToldPlace } from './places.ts';
 import { countText } from './times.ts';
+import { shellOperand, shellWord } from '../model/printed-text.ts';
 
 export interface ShardSpan {
   readonly from: number;
@@ -135,7 +136,7 @@ export function releaseAction(what: string, { key, token, by }: ToldPlace): Acti
     name: 'Release',
     right: 'operate',
     text: `The ${what} is taken from ${by || 'its holder'}, and the next in line has it at once. The old holder learns of it when it renews its lease, and may work on until then: what it writes has the fencing token ${token}, which is lower than the next one.`,
-    command: `funkctl kv del ${shellWord(key)}`,
+    command: `funkctl kv del ${shellOperand(key)}`,
     method: 'funk.v1.Kv/Txn',
     request: {
       // The same process may have taken it again, under the same key.

@@ -1144,6 +1144,14 @@ export const DEFINITIONS: object = {
         "isRemoved": {
          "type": "bool",
          "id": 42
+        },
+        "minVoters": {
+         "type": "uint32",
+         "id": 43
+        },
+        "shrunkFrom": {
+         "type": "uint32",
+         "id": 44
         }
        }
       },

@@ -1,4 +1,6 @@
 /** Calls that their caller can abort. */
+import { SYSTEM_TIMERS } from '../io/system-timers.ts';
+import type { Timers } from '../model/ports/timers.ts';
 
 /**
  * Settles as `begin` says. When `signal` is aborted first, it rejects with the reason of the signal and calls what `begin` returned, which
@@ -34,10 +36,16 @@ export function abortable<T>(
 }
 
 /** Settles as `work` does, unless `ms` are over first: then it rejects with `late()`. The work goes on. */
-export function withTimeLimit<T>(work: Promise<T>, ms: number, late: () => Error, signal?: AbortSignal): Promise<T> {
+export function withTimeLimit<T>(
+  work: Promise<T>,
+  ms: number,
+  late: () => Error,
+  signal?: AbortSignal,
+  timers: Timers = SYSTEM_TIMERS,
+): Promise<T> {
   return abortable(signal, (resolve, reject) => {
-    const timer = setTimeout(() => reject(late()), ms);
-    work.then(resolve, reject).finally(() => clearTimeout(timer));
-    return () => clearTimeout(timer);
+    const timer = timers.after(ms, () => reject(late()));
+    work.then(resolve, reject).finally(() => timer.cancel());
+    return () => timer.cancel();
   });
 }

@@ -3,7 +3,7 @@ import { type ArgumentChecks, checkCall } from '../base/arguments.ts';
 
 /** The methods with parameters, by whether they return a promise. */
 type Taking<T, Answers> = {
-  [Key in keyof T]: T[Key] extends (...args: infer Given) => infer Answer
+  [Key in keyof T]-?: T[Key] extends (...args: infer Given) => infer Answer
     ? Given extends readonly []
       ? never
       : Answer extends Promise<unknown>

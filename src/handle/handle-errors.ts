@@ -8,7 +8,9 @@ export class NotLeaderError extends FunkError {
   readonly leader: NodeId | undefined;
   constructor(leader: NodeId | undefined) {
     super(
-      leader === undefined ? 'this node does not lead, and knows no leader' : `this node does not lead; ${leader} does`,
+      leader === undefined
+        ? 'this node is not the leader, and no leader is known'
+        : `this node is not the leader; the leader is ${leader}`,
     );
     this.leader = leader;
   }
@@ -28,7 +30,7 @@ export class UnknownNodeError extends FunkError {
 export class AlreadyMemberError extends FunkError {
   readonly code = 'FUNK_ALREADY_MEMBER';
   constructor(node: NodeId) {
-    super(`node ${node} is a voter already`);
+    super(`node ${node} is already a voter`);
   }
 }
 

@@ -18,8 +18,9 @@ import {
   yesOrNo,
 } from '../base/arguments.ts';
 import { count } from './shared-checks.ts';
-import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
+import { EMPTY_BYTES, toOwnBytes } from '../base/bytes.ts';
 import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../model/kv.ts';
+import { prefixRange } from '../model/prefix-range.ts';
 
 /** A key or a value; text is UTF-8. */
 export type KvBytes = string | Uint8Array;
@@ -139,16 +140,16 @@ export const KV_ARGUMENTS: Readonly<
 
 // The complete form.
 
+/** Returns a copy: a request may be sent, or retried, long after the call that passed it. */
 export function bytesOf(part: KvBytes): Uint8Array {
-  return typeof part === 'string' ? utf8(part) : part;
+  return toOwnBytes(part);
 }
 
 export function rangeOf(wanted: KvKeys): KeyRange {
   if (typeof wanted === 'string' || wanted instanceof Uint8Array)
     return { key: bytesOf(wanted), rangeEnd: EMPTY_BYTES };
   if ('end' in wanted) return { key: bytesOf(wanted.key), rangeEnd: bytesOf(wanted.end) };
-  const prefix = bytesOf(wanted.prefix);
-  return { key: prefix.length === 0 ? WITHOUT_END : prefix, rangeEnd: endOfPrefix(prefix) };
+  return prefixRange(bytesOf(wanted.prefix));
 }
 
 export function mutationOf(mutation: KvMutationInput): KvMutation {
@@ -177,18 +178,4 @@ function compareOf(compare: KvCompareInput): KvCompare {
   const key = bytesOf(compare.key);
   if (target === 'value') return { key, relation, target, operand: bytesOf(compare.operand) };
   return { key, relation, target, operand: compare.operand };
-}
-
-const WITHOUT_END: Uint8Array = Uint8Array.of(0);
-
-/** The first key behind all that begin with `prefix`. */
-function endOfPrefix(prefix: Uint8Array): Uint8Array {
-  for (let at = prefix.length - 1; at >= 0; at--) {
-    const byte = prefix[at] as number;
-    if (byte === 0xff) continue;
-    const end = prefix.slice(0, at + 1);
-    end[at] = byte + 1;
-    return end;
-  }
-  return WITHOUT_END;
 }

@@ -2,9 +2,8 @@
  * A client of the key-value store that retries by itself. Writes take effect once: each carries the number of a session, by which the cluster recognizes
  * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { callback, checkCall, optional } from '../base/arguments.ts';
-import { withTimeLimit } from './abortable.ts';
+import { abortable, withTimeLimit } from './abortable.ts';
 import { checkArguments } from './checked-methods.ts';
 import { assert } from '../base/assert.ts';
 import { FunkError } from '../base/errors.ts';
@@ -34,11 +33,19 @@ import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
 import { SystemRandom } from '../io/system-random.ts';
+import type { Timers } from '../model/ports/timers.ts';
+import { SYSTEM_TIMERS } from '../io/system-timers.ts';
+import { timersOf } from './timers-of.ts';
 
 export interface KvTryOptions {
+  /** The timeout of this attempt, in milliseconds. */
   readonly timeoutMs: number;
-  /** How long the node may wait for a leader: less than `timeoutMs`, so that its answer arrives in time. */
+  /**
+   * How long the node may wait for a leader, in milliseconds. It is less than `timeoutMs`, so that the response arrives
+   * in time.
+   */
   readonly leaderWaitMs: number;
+  /** Aborts the call, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal;
 }
 
@@ -48,26 +55,32 @@ export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDon
 /** Sends requests to a node in this process. */
 export function askHandle(handle: () => NodeHandle): KvAsk {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
-    const answer = handle().ask('kv', { request, leaderWaitMs }, signal && { signal });
-    return await withTimeLimit(answer, timeoutMs, () => new OutcomeUnknownError('the node did not answer in time'));
+    const node = handle();
+    const answer = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
+    const late = (): Error => new OutcomeUnknownError('the node did not respond in time');
+    return await withTimeLimit(answer, timeoutMs, late, undefined, timersOf(node));
   };
 }
 
 export interface KvCallOptions {
-  /** Time for all attempts together, in milliseconds; 10,000 unless given. */
+  /** The timeout for all attempts together, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Aborting rejects with its reason; a write may still take effect. */
+  /** Aborts the call, which then rejects with the reason of the signal. A write may still take effect. */
   readonly signal?: AbortSignal;
 }
 
 export interface KvReadOptions extends KvCallOptions {
-  /** `linearizable` unless given. */
+  /**
+   * How current the result must be. A `linearizable` read sees every completed write; a `stale` read returns the local
+   * state immediately. Default: `linearizable`.
+   */
   readonly consistency?: KvConsistency;
 }
 
 export interface KvRangeOptions extends KvReadOptions {
-  /** The most keys to list; all unless given. */
+  /** The maximum number of keys to return. Default: no limit. */
   readonly limit?: number;
+  /** Returns the keys without their values. Default: false. */
   readonly keysOnly?: boolean;
 }
 
@@ -98,7 +111,7 @@ const SETTLED: ReadonlySet<string> = new Set([
   'FUNK_SESSION_MISUSED',
   'FUNK_REPLY_GONE',
 ]);
-const UNKNOWN = 'the write may have taken effect, or may still: read the key before writing again';
+const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
 const TIMEOUT_MS = 10_000;
 /** For one attempt: longer than a node waits for a leader. */
 const TRY_MS = 5_000;
@@ -123,13 +136,15 @@ export class KvClient implements AsyncDisposable {
 
   readonly #ask: KvAsk;
   readonly #end: () => void;
+  readonly #timers: () => Timers;
   readonly #sessions: Lanes = new Lanes();
   readonly #random: SystemRandom = new SystemRandom();
 
-  constructor(ask: KvAsk, end: () => void = () => undefined) {
+  constructor(ask: KvAsk, end: () => void = () => undefined, timers: () => Timers = () => SYSTEM_TIMERS) {
     checkCall({ ask: callback, end: optional(callback) }, ask, end);
     this.#ask = ask;
     this.#end = end;
+    this.#timers = timers;
   }
 
   /** Resolves with the revision of the write and the former entry. */
@@ -205,7 +220,11 @@ export class KvClient implements AsyncDisposable {
 
   /** Any write. It takes effect once, however often it is sent. */
   async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
-    return await this.#mutate(mutationOf(mutation), options);
+    const done = await this.#mutate(mutationOf(mutation), options);
+    // The result is copied because a node in this thread keeps the original for the session.
+    const { result } = done;
+    if (result.kind !== 'txn') return { ...done, result: resultOf(result) };
+    return { ...done, result: { ...result, results: result.results.map(resultOf) } };
   }
 
   /** Closes its sessions, best effort; the others expire after an hour. */
@@ -223,7 +242,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   async #mutate(mutation: KvMutation, options: KvCallOptions = {}): Promise<KvDone> {
-    const deadline = new Deadline(options);
+    const deadline = new Deadline(options, this.#timers());
     const taken = this.#sessions.take();
     const ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
     try {
@@ -235,7 +254,10 @@ export class KvClient implements AsyncDisposable {
 
   async #waitFor(taken: Promise<Ticket>, deadline: Deadline): Promise<Ticket> {
     try {
-      return await deadline.within(taken, () => new BusyError('earlier writes of this client wait for their answers'));
+      return await deadline.within(
+        taken,
+        () => new BusyError('earlier writes of this client are still waiting for responses'),
+      );
     } catch (error) {
       void taken.then((ticket) => this.#sessions.release(ticket));
       throw error;
@@ -253,7 +275,7 @@ export class KvClient implements AsyncDisposable {
         if (!isUncertain || SETTLED.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
         const refusal = error instanceof Error ? error.message : String(error);
-        throw new OutcomeUnknownError(`a second attempt was refused (${refusal}); ${UNKNOWN}`, { cause: error });
+        throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${UNKNOWN}`, { cause: error });
       }
       if (tried.kind === 'expired' && isUncertain)
         throw new OutcomeUnknownError('the session ended before it was known whether the write took effect', {
@@ -288,7 +310,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   async #read(request: KvRequest, options: KvCallOptions): Promise<KvDone> {
-    const deadline = new Deadline(options);
+    const deadline = new Deadline(options, this.#timers());
     let refusal: unknown;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
       try {
@@ -313,12 +335,12 @@ export class KvClient implements AsyncDisposable {
     deadline.signal?.throwIfAborted();
     const pauseMs = ms * (0.5 + this.#random.next());
     if (deadline.leftMs <= pauseMs) {
-      if (isUncertain) throw new OutcomeUnknownError(`time is up; ${UNKNOWN}`, { cause });
+      if (isUncertain) throw new OutcomeUnknownError(`timed out; ${UNKNOWN}`, { cause });
       throw cause;
     }
-    await sleep(pauseMs, undefined, deadline.signal && { signal: deadline.signal }).catch((error: unknown) => {
-      deadline.signal?.throwIfAborted();
-      throw error;
+    await abortable<void>(deadline.signal, (resolve) => {
+      const timer = this.#timers().after(pauseMs, resolve);
+      return () => timer.cancel();
     });
   }
 
@@ -349,14 +371,16 @@ function tryWithin(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderW
 class Deadline {
   readonly signal: AbortSignal | undefined;
   readonly #at: number;
+  readonly #timers: Timers;
 
-  constructor({ timeoutMs = TIMEOUT_MS, signal }: KvCallOptions) {
-    this.#at = performance.now() + timeoutMs;
+  constructor({ timeoutMs = TIMEOUT_MS, signal }: KvCallOptions, timers: Timers) {
+    this.#timers = timers;
+    this.#at = timers.now() + timeoutMs;
     this.signal = signal;
   }
 
   get leftMs(): number {
-    return this.#at - performance.now();
+    return this.#at - this.#timers.now();
   }
 
   /** Time for one attempt, in whole steps: Node handles timers of equal length together. */
@@ -366,7 +390,7 @@ class Deadline {
 
   /** Rejects with `late()` when time is up first, or with the reason of the signal; the work goes on. */
   within<T>(work: Promise<T>, late: () => Error): Promise<T> {
-    return withTimeLimit(work, Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)), late, this.signal);
+    return withTimeLimit(work, Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)), late, this.signal, this.#timers);
   }
 }
 

@@ -1,5 +1,6 @@
 /** Entries of the key-value store as applications get them: copies of the store's bytes, readable as text, too. */
 import { assert } from '../base/assert.ts';
+import { copyBytes } from '../base/bytes.ts';
 import type { KeyValue, KvResult } from '../model/kv.ts';
 
 /** Invalid UTF-8 becomes U+FFFD. */
@@ -26,7 +27,8 @@ export type KvOperationResult =
     };
 
 export function entryOf(kv: KeyValue): KeyValue & KvText {
-  return Object.defineProperties({ ...kv, key: kv.key.slice(), value: kv.value.slice() }, TEXTS) as KeyValue & KvText;
+  return Object.defineProperties({ ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) }, TEXTS) as KeyValue &
+    KvText;
 }
 
 /** Getters, so that text is decoded on demand and is not enumerated, compared or printed. */

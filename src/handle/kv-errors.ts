@@ -15,7 +15,7 @@ export class BusyError extends FunkError {
   readonly code = 'FUNK_BUSY';
 }
 
-/** The request is too large, or an answer that another node would have to forward. Nothing changed. */
+/** The request, or the result that it asks for, is too large. Nothing changed. */
 export class TooLargeError extends FunkError {
   readonly code = 'FUNK_TOO_LARGE';
 }
@@ -40,7 +40,7 @@ export class SessionMisusedError extends FunkError {
   readonly code = 'FUNK_SESSION_MISUSED';
 }
 
-/** An earlier attempt took effect; its answer was too large to be kept. */
+/** The write took effect, but its result is not available: it was too large to be kept or returned. */
 export class ReplyGoneError extends FunkError {
   readonly code = 'FUNK_REPLY_GONE';
 }

@@ -90,7 +90,8 @@ export class Lanes {
   take(): Ticket | Promise<Ticket> {
     const ticket = this.#takeFree();
     if (ticket !== undefined) return ticket;
-    if (this.#waiting.length >= QUEUE_MAX) throw new BusyError(`${QUEUE_MAX} requests of this client wait already`);
+    if (this.#waiting.length >= QUEUE_MAX)
+      throw new BusyError(`${QUEUE_MAX} requests of this client are already pending`);
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
     });

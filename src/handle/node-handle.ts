@@ -7,6 +7,7 @@ import type { NodeId, ShardId } from '../model/ids.ts';
 import type { KvRequest } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeView } from '../model/node-view.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
@@ -16,21 +17,27 @@ import type { KvDone } from './kv-errors.ts';
 import type { PermitRequest, RequestAnswer, RequestInput, RequestName } from './node-requests.ts';
 
 export interface CallOptions {
-  /** Aborting rejects the promise; the request may still take effect. */
+  /** Aborts the call, which then rejects with the reason of the signal. The request may still take effect. */
   readonly signal?: AbortSignal;
 }
 
 export interface KvWaitOptions {
-  /** How long the request may wait for a leader, in milliseconds: 4,000 unless given, and at most. */
+  /**
+   * How long the request may wait for a leader, in milliseconds. The default and maximum is the `clusterRequestTimeout`
+   * of the node.
+   */
   readonly leaderWaitMs?: number;
 }
 
 export interface JoinOptions extends CallOptions {
-  /** Deliver user events from before the join, too. False unless given, as in Serf. */
+  /** Also delivers user events that were sent before the join. Default: false, as in Serf. */
   readonly replay?: boolean;
 }
 
 export abstract class NodeHandle {
+  /** Set for a node of a test cluster, which does not use the timers of the process. */
+  declare readonly timers?: Timers | undefined;
+
   /** The newest view. Cheap; the same object until something changes. */
   abstract view(): NodeView;
   abstract stats(): NodeStats;

@@ -27,11 +27,13 @@ import type { KvDone } from './kv-errors.ts';
 import { count, endpoint, number, signalOptions } from './shared-checks.ts';
 
 export interface PermitRequest {
-  /** Any name of 1 to 64 bytes, the same to give it back. */
+  /** A name of 1 to 64 bytes, which is also needed to release the permit. */
   readonly holder: string;
-  /** The node that is to be restarted. The permit ends by itself when it is back as a new process and all is well. */
+  /**
+   * The node to restart. The permit is released automatically when the node has restarted and the cluster is healthy.
+   */
   readonly node: NodeId;
-  /** When it ends if nobody ends it before: 1 s to 24 h, in milliseconds. A new leader counts it anew. */
+  /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. A new leader restarts this time. */
   readonly leaseMs: number;
 }
 

@@ -5,6 +5,7 @@
 import type { AuthView } from '../model/auth.ts';
 import type { Revision } from '../model/kv.ts';
 import type { StoreAnswer, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { ReportFailure } from '../model/contained-failures.ts';
 
 export type StoreWatchOutcome =
   | WatchOutcome
@@ -24,6 +25,8 @@ export interface StoreAccess {
   readonly auth: AuthView;
   /** Called after each change of `auth`. Returns the function that ends this. */
   onAuthChange(listener: () => void): () => void;
+  /** For a wrapper of this store that fails while it handles a request. */
+  readonly reportFailure?: ReportFailure;
 }
 
 export interface StoreWatch {

@@ -1,6 +1,8 @@
-/** The clocks of this machine. `process.hrtime` has the same origin in all threads of a process; `performance.now` does not. */
+/** The clocks of this machine. In Node.js, `process.hrtime` has the same origin in all threads of a process; `performance.now` does not. */
 import type { MonotonicMs } from '../base/machine.ts';
 import type { Clock } from '../model/ports/clock.ts';
+
+export type ReadableClock = Pick<Clock, 'monotonic' | 'wall'>;
 
 const TIMER_MS_MAX = 60_000;
 const LATENESSES_MAX = 2_000;
@@ -34,6 +36,11 @@ export class SystemClock implements Clock {
     this.#armedAt = at;
     // Node.js counts from the start of this turn of the event loop, in whole milliseconds: without the additional one, the timer would fire early.
     this.#timer = setTimeout(this.#fire, delay === 0 ? 0 : Math.ceil(delay) + 1);
+  }
+
+  /** Runs a turn after the I/O that is ready now. */
+  soon(turn: () => void): void {
+    setImmediate(turn);
   }
 
   /** How late the current timer is. If it is very late, the loop reads the sockets first (raft.md 12.3). */
@@ -103,7 +110,7 @@ export class ClockWatch {
 }
 
 /** How far the wall clock is ahead, beyond `ahead` and the threshold; else 0. */
-export function jumpBeyond(clock: Clock, ahead: number): number {
+export function jumpBeyond(clock: ReadableClock, ahead: number): number {
   return Math.max(0, clock.wall() - clock.monotonic() - ahead - JUMP_MS);
 }
 

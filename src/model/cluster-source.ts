@@ -5,6 +5,7 @@
 import { type Endpoint, parseEndpoint } from './endpoint.ts';
 import type { ClusterId, NodeId } from './ids.ts';
 import type { Member } from './member.ts';
+import type { Timers } from './ports/timers.ts';
 import type { ShardMap } from './shard-map.ts';
 import { ENDPOINT_ALIASES } from './tags.ts';
 
@@ -25,6 +26,8 @@ export interface ClusterPicture {
 }
 
 export interface ClusterSource {
+  /** The timers for its listeners, if they are not those of the process. */
+  readonly timers?: Timers | undefined;
   /** The newest picture, the same object until something changes; undefined before there is one. Cheap. */
   picture(): ClusterPicture | undefined;
   /** Calls `listener` after changes, never from within `subscribe` or `picture`. It must be quick and must not throw. Returns the function that ends it. */

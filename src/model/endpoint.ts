@@ -32,7 +32,7 @@ export function endpointFault(text: string): string | undefined {
   const port = /:(\d+)$/.exec(text)?.[1];
   if (port === undefined) return undefined;
   if (Number(port) > 65_535) return `port ${port} is above 65535`;
-  return Number(port) === 0 ? 'port 0 cannot be dialled' : undefined;
+  return Number(port) === 0 ? 'cannot connect to port 0' : undefined;
 }
 
 /** The error text for an invalid address. */

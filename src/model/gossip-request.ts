@@ -6,15 +6,18 @@
 export interface QueryParameters {
   readonly name: string;
   readonly payload: Uint8Array;
-  /** Only these members answer; by default all. */
+  /** The members that are to respond. Default: all. */
   readonly nodes?: readonly string[];
-  /** Only members answer whose tags match these regular expressions. */
+  /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
   readonly tags?: ReadonlyMap<string, string>;
-  /** Each member that gets the query acknowledges it, even without a response. */
+  /** Makes each member acknowledge the query, even if it sends no response. Default: false. */
   readonly wantsAck?: boolean;
-  /** Each response is also sent through this many other members: 0 to 5. */
+  /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
   readonly relayFactor?: number;
-  /** By default as in Serf: gossip interval * query multiplier * log10(n + 1). */
+  /**
+   * How long to collect responses, in milliseconds. Default: as in Serf, `gossipInterval` × `queryTimeoutMult` ×
+   * log10(members + 1).
+   */
   readonly timeoutMs?: number;
 }
 

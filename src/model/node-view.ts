@@ -33,6 +33,10 @@ export interface NodeView {
   readonly members: readonly MemberView[];
   /** The newest Raft configuration this node knows; empty on a node that knows none. */
   readonly configuration: Configuration;
+  /** The agreed minimum number of voters; absent or 0 if the size of the cluster was not declared. */
+  readonly minVoters?: number;
+  /** The number of voters before graceful stops shrank the cluster; absent or 0 if it did not shrink, or has grown back. */
+  readonly shrunkFrom?: number;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   /** The active map; undefined before the first one. */

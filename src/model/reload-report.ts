@@ -10,7 +10,7 @@ export interface ReloadReport {
 }
 
 /** Settings are checked as a whole, so one problem keeps all of them as they were. */
-const ALL_OTHERS = 'every other change of the settings, until all are right';
+const ALL_OTHERS = 'all other changed settings, until every setting is valid';
 
 /** `problems`: of the settings, which say from where each came. What is refused for the same reason is said once. */
 export function withProblems(report: ReloadReport, problems: readonly string[]): ReloadReport {
@@ -25,6 +25,6 @@ export function reloadLines({ changed, needsRestart, refused }: ReloadReport): r
   return [
     ...(changed.length === 0 ? [] : [`changed: ${changed.join(', ')}`]),
     ...(needsRestart.length === 0 ? [] : [`needs a restart: ${needsRestart.join(', ')}`]),
-    ...refused.map((text) => `refused, the old value stays: ${text}`),
+    ...refused.map((text) => `rejected, keeping the old value: ${text}`),
   ];
 }

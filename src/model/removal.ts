@@ -1,5 +1,6 @@
 /** What a removed node, and whoever asks for it, is told. */
 import type { NodeId } from './ids.ts';
+import { shellOperand } from './printed-text.ts';
 
 export interface Removal {
   readonly node: NodeId;
@@ -9,5 +10,9 @@ export interface Removal {
 
 export function removedText({ node, by }: Removal): string {
   const who = by === '' ? '' : ` by ${by}`;
-  return `node ${node} was removed from the cluster${who}: stop it, or take it back with "funkctl node add ${node}". Stopped, it can join as a new node, with an empty data directory and, in a secured cluster, a new token`;
+  return (
+    `node ${node} was removed from the cluster${who}: stop it, or add it back with ` +
+    `"funkctl node add ${shellOperand(node)}". Once stopped, it can join as a new node ` +
+    'with an empty data directory and, in a secured cluster, a new token'
+  );
 }

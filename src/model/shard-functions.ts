@@ -95,7 +95,7 @@ function scaled(hash: number, shardCount: number): ShardId {
 
 function checkCount(shardCount: number): void {
   if (Number.isInteger(shardCount) && shardCount > 0 && shardCount <= SHARD_COUNT_MAX) return;
-  throw new ShardKeyError(`there are 1 to ${SHARD_COUNT_MAX} shards, not ${String(shardCount)}`);
+  throw new ShardKeyError(`the number of shards must be from 1 to ${SHARD_COUNT_MAX}, not ${String(shardCount)}`);
 }
 
 function checkedBigint(key: bigint): bigint {
@@ -105,7 +105,7 @@ function checkedBigint(key: bigint): bigint {
 }
 
 function badInteger(key: number | bigint): ShardKeyError {
-  return new ShardKeyError(`${String(key)} is no integer of 0 to 2^53 - 1 (bigint: 2^64 - 1)`);
+  return new ShardKeyError(`${String(key)} is not an integer from 0 to 2^53 - 1 (bigint: 2^64 - 1)`);
 }
 
 function badType(key: unknown, wanted: string): ShardKeyError {

@@ -4,19 +4,35 @@ import type { ShardCost, ShardRange, ShardRule, ShardSettings } from './shard-se
 
 /** A change of the settings; absent parts stay. Later fields override earlier ones. */
 export interface ShardSettingsChange {
+  /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
+  /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
   readonly moveCap?: number;
+  /** How long a released worker id is not reused, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
-  /** Undefined: back to the weight in the node's tags. */
+  /**
+   * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
+   * unchanged.
+   */
   readonly nodeWeights?: ReadonlyMap<NodeId, number | undefined>;
-  /** A cost of 1 removes the rule. */
+  /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
   readonly shardCosts?: readonly ShardCost[];
+  /** Shard ranges whose pins to remove. Default: none. */
   readonly unpin?: readonly ShardRange[];
+  /** Shard ranges to pin to a node. Default: none. */
   readonly pin?: readonly ShardRule[];
+  /** The `avoid` rules to remove. Default: none. */
   readonly unavoid?: readonly ShardRule[];
+  /** Shard ranges to keep off a node. Default: none. */
   readonly avoid?: readonly ShardRule[];
+  /** Excluded nodes that may get shards again. Default: none. */
   readonly include?: readonly NodeId[];
+  /** Nodes that are to get no shards. Default: none. */
   readonly exclude?: readonly NodeId[];
+  /**
+   * Changes the number of shards: `begin` adds the new numbering, `done` drops the old one, and `abort` drops the new
+   * one. Default: no change.
+   */
   readonly resize?: ShardResize;
 }
 
@@ -30,10 +46,11 @@ export type ShardResize =
 
 /** Asks for the plan in a hypothetical case. */
 export interface ShardWhatIf {
-  /** Nodes assumed to be dead. */
+  /** The nodes that the plan assumes to be dead. */
   readonly without: readonly NodeId[];
-  /** Nodes assumed to have joined. */
+  /** The nodes that the plan assumes to have joined. */
   readonly joined: readonly NodeId[];
+  /** The change of settings that the plan assumes. */
   readonly change: ShardSettingsChange;
 }
 

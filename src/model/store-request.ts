@@ -40,8 +40,8 @@ export type StoreAnswer =
   | { readonly kind: 'done'; readonly revision: Revision; readonly result: StoreResult }
   /** Nothing has changed. For INVALID and NO_SPACE the reason is one of the texts in `wire/kv/store-errors.ts` or `auth-errors.ts`. */
   | { readonly kind: 'refused'; readonly code: StoreRefusal; readonly reason: string }
-  /** It may have taken effect, or may still do so. */
-  | { readonly kind: 'unknown'; readonly reason: string };
+  /** It may have taken effect, or may still do so. With `isCommitted` it has taken effect, and only its result is unknown. */
+  | { readonly kind: 'unknown'; readonly reason: string; readonly isCommitted?: true };
 
 export type StoreRefusal =
   | KvRefusal

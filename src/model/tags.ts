@@ -43,6 +43,11 @@ export const TAG_STORAGE = 'fn.storage';
 export const TAG_HEALTH_PROBLEM = 'fn.ailment';
 /** The leader priority of a voter, a whole number; absent for 0. */
 export const TAG_PRIORITY = 'fn.priority';
+/** The minimum number of voters that the options of a voter declare; absent if they declare none. */
+export const TAG_MIN_VOTERS = 'fn.min';
+
+/** Marks a stand-in (node/stand-ins.ts). The value is the id of the node that runs it. */
+export const TAG_STAND_IN = 'fn.standin';
 
 export const TAG_EP_SERF = 'ep.serf';
 export const TAG_EP_RAFT = 'ep.raft';

@@ -10,7 +10,10 @@ export interface Timing {
 }
 
 export function describeTiming({ leaseMs, clockDrift, heartbeatMs, electionMs }: Timing): string {
-  return `a lease of ${leaseMs} ms, clocks ${clockDrift * 100} % off, heartbeats of ${heartbeatMs} ms and elections after ${electionMs} ms`;
+  return (
+    `lease ${leaseMs} ms, clock drift ${clockDrift * 100} %, heartbeat ` +
+    `${heartbeatMs} ms, election timeout ${electionMs} ms`
+  );
 }
 
 export function isSameTiming(a: Timing, b: Timing): boolean {

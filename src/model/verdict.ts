@@ -1,6 +1,7 @@
 /** Whether a cluster is well, in one sentence for people, and what to do if it is not. For the console and `funkctl top`. */
 import type { MemberStatus } from './member.ts';
 import { TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import { shellOperand } from './printed-text.ts';
 
 /** `fault`: something is not served. `warning`: it soon may not be. `notice`: worth knowing, nothing to do. */
 export type Severity = 'fault' | 'warning' | 'notice' | 'well';
@@ -66,11 +67,17 @@ const DAY_MS = 86_400_000;
 
 const ROOM_TEXTS: Readonly<Record<string, readonly [Severity, string]>> = {
   low: ['warning', 'is nearly full: there is no space for the next log segment'],
-  full: ['warning', 'is full: it takes no writes and cannot lead'],
+  full: ['warning', 'is full: the node accepts no writes and cannot be the leader'],
 };
 const AILMENT_TEXTS: Readonly<Record<string, readonly [text: string, advice: string]>> = {
-  disk: ['Writes hang for seconds at', 'check the disk there; another voter leads if there is one'],
-  loop: ['An overloaded machine slows down', 'it needs more processor time; another voter leads if there is one'],
+  disk: [
+    'Disk writes are stalling for seconds on',
+    'check the disk; another voter takes over as leader if there is one',
+  ],
+  loop: [
+    'An overloaded machine is slowing down',
+    'it needs more CPU time; another voter takes over as leader if there is one',
+  ],
 };
 
 /** The room and health that a member tells in its tags. */
@@ -111,38 +118,41 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
   const tell = (severity: Severity, text: string): Finding[] => [{ severity, text, advice: sentence(advice), forMs }];
   switch (reason) {
     case 'quorum': {
-      if (nodes.length === 0) return tell('fault', 'etcd does not answer, so no shard is served.');
+      if (nodes.length === 0) return tell('fault', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
       const missing = `${nodes.length} of ${Math.max(voters, nodes.length)} voters ${are(nodes)} missing: ${list(nodes)}`;
-      return tell('fault', `No majority: ${missing}. No shard is served, and nothing can be written.`);
+      return tell('fault', `No quorum: ${missing}. No shards are served, and nothing can be written.`);
     }
     case 'conflict':
-      return tell('fault', 'Another cluster has the same name, and this does not end by itself.');
+      return tell('fault', 'Another cluster has the same name. This requires manual intervention.');
     case 'leader':
-      return tell('fault', `Nobody leads${nodes.length === 0 ? '' : `; awaited: ${list(nodes)}`}. No shard is served.`);
+      return tell(
+        'fault',
+        `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. No shards are served.`,
+      );
     case 'members':
-      return tell('warning', 'This node waits for other members.');
+      return tell('warning', 'This node is waiting for other members.');
     default:
       // A newer node may have other reasons.
-      return tell('warning', `This node waits for ${reason}.`);
+      return tell('warning', `This node is waiting for ${reason}.`);
   }
 }
 
 function leaderFindings({ leader, waiting, state, stateForMs }: ClusterFacts): Finding[] {
   const isBeginning = state === 'Starting' || state === 'Joining' || state === 'Stopping';
   if (leader !== '' || waiting !== undefined || isBeginning) return [];
-  const text = 'Nobody leads: a new leader is being elected, and shards rest meanwhile.';
-  const advice = 'This takes a second or two. If it lasts, see whether a majority of the voters runs.';
+  const text = 'No leader: an election is in progress, and shards are not served until it completes.';
+  const advice = 'This takes a second or two. If it persists, check that a majority of the voters is running.';
   return [{ severity: 'fault', text, advice, forMs: stateForMs }];
 }
 
 function shardFindings({ unserved, shardCount, leader, isMoving }: ClusterFacts): Finding[] {
   if (shardCount === 0) return [];
   if (unserved > 0 && leader !== '') {
-    const text = `${count(unserved)} of ${count(shardCount)} shards have lost their owner and get another one.`;
+    const text = `${count(unserved)} of ${count(shardCount)} shards have lost their owner and are being reassigned.`;
     return [{ severity: 'fault', text, advice: 'This takes a second or two.' }];
   }
-  return isMoving ? [{ severity: 'notice', text: 'Shards move to other owners.', advice: '' }] : [];
+  return isMoving ? [{ severity: 'notice', text: 'Shards are moving to other owners.', advice: '' }] : [];
 }
 
 function voterFindings(facts: ClusterFacts): Finding[] {
@@ -150,18 +160,21 @@ function voterFindings(facts: ClusterFacts): Finding[] {
   const spare = spareVoters(facts);
   // Without a majority that is said already.
   if (down.length === 0 || spare < 0) return [];
-  const left = spare === 0 ? 'No further voter may be lost' : `${spare} more may be lost`;
+  const left =
+    spare === 0
+      ? 'The cluster cannot tolerate another voter failure'
+      : `The cluster can tolerate the loss of ${spare} more`;
   const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
-  const successor = facts.leader === '' ? '' : `: ${facts.leader} leads now`;
+  const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =
     down.length === 1 && down[0] === facts.formerLeader
-      ? `The voter that led, ${down[0]}, is down${successor}`
+      ? `The previous leader, ${down[0]}, is down${successor}`
       : `${down.length === 1 ? 'A voter is' : `${down.length} voters are`} down: ${list(down)}`;
   return [
     {
       severity: 'warning',
       text: `${who}. ${left}.`,
-      advice: `Start ${again} again. If ${they} will not return: funkctl node rm ${down[0]}`,
+      advice: `Restart ${again}. If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`,
     },
   ];
 }
@@ -170,13 +183,15 @@ function memberFindings({ members }: ClusterFacts): Finding[] {
   const found: Finding[] = [];
   const doubtful = members.filter(({ isDoubtful }) => isDoubtful === true).map(({ name }) => name);
   if (doubtful.length > 0) {
-    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has' : 'have'} lost all shards to others: drained, or dead.`;
-    found.push({ severity: 'notice', text, advice: 'Gossip is sure of a death after some seconds.' });
+    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has' : 'have'} lost all shards to other nodes: drained or down.`;
+    found.push({ severity: 'notice', text, advice: 'Gossip takes a few seconds to confirm a failure.' });
   }
   const failed = members.filter(({ status, isVoter }) => status === 'failed' && !isVoter).map(({ name }) => name);
   if (failed.length > 0) {
-    const text = `${failed.length === 1 ? 'A member does' : `${failed.length} members do`} not answer: ${list(failed)}.`;
-    const advice = `Others have taken over the shards. To forget a member that will not return: funkctl force-leave ${failed[0]}`;
+    const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
+    const advice =
+      'Other nodes have taken over the shards. To remove a member that will not ' +
+      `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
     found.push({ severity: 'notice', text, advice });
   }
   for (const [room, [severity, text]] of Object.entries(ROOM_TEXTS)) {
@@ -201,30 +216,30 @@ function certificateFindings({ certificate, node }: ClusterFacts): Finding[] {
   const hasEnded = certificate.leftMs <= 0;
   const days = Math.floor(certificate.leftMs / DAY_MS);
   const when = hasEnded
-    ? 'has ended, and others refuse this node'
-    : `ends in ${days < 1 ? 'hours' : plural(days, 'day')}`;
-  const text = `The certificate of ${node} ${when}. It is not renewed.`;
-  return [{ severity: hasEnded ? 'fault' : 'warning', text, advice: 'The log of this node says why.' }];
+    ? 'has expired, and other nodes reject this node'
+    : `expires in ${days < 1 ? 'hours' : plural(days, 'day')}`;
+  const text = `The certificate of ${node} ${when}. It has not been renewed.`;
+  return [{ severity: hasEnded ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
 }
 
 function pauseFindings({ pauses = [] }: ClusterFacts): Finding[] {
   return pauses.map(({ holder, reason }) => ({
     severity: 'notice',
     text: `${holder} has paused voluntary moves of shards and votes: ${reason}.`,
-    advice: 'The pause ends by itself, or by: funkctl resume --all',
+    advice: 'The pause expires automatically. To end it now: funkctl resume --all',
   }));
 }
 
 function ownFindings({ node, state, stateForMs, leader }: ClusterFacts): Finding[] {
   const texts: Readonly<Record<string, string>> = {
     Starting: 'starts',
-    Joining: 'joins the cluster',
+    Joining: 'is joining the cluster',
     Draining: 'is drained: it serves no shards',
-    Stopping: 'leaves the cluster',
+    Stopping: 'is leaving the cluster',
     ...(leader === '' ? {} : { Voting: 'has no lease yet, and serves no shards' }),
   };
   const text = texts[state];
-  const advice = state === 'Draining' ? `To let it serve again: funkctl undrain ${node}` : '';
+  const advice = state === 'Draining' ? `To let it serve again: funkctl undrain ${shellOperand(node)}` : '';
   return text === undefined ? [] : [{ severity: 'notice', text: `${node} ${text}.`, advice, forMs: stateForMs }];
 }
 
@@ -239,7 +254,7 @@ function wellFinding(facts: ClusterFacts): Finding {
     const advice = 'With three voters, one can fail.';
     return { severity: 'well', text: `Operational: ${shards}. The loss of ${whose} would stop the cluster.`, advice };
   }
-  return { severity: 'well', text: `Operational: ${spare} of ${voters} voters may be lost, ${shards}.`, advice: '' };
+  return { severity: 'well', text: `Operational: ${spare} of ${voters} voters can fail, ${shards}.`, advice: '' };
 }
 
 function list(names: readonly string[]): string {

@@ -16,7 +16,7 @@ function beginning(reason: string, nodes: readonly string[]): string {
   const whom = nodes.length === 0 ? '' : `: ${nodes.join(', ')}`;
   switch (reason) {
     case 'conflict':
-      return 'another cluster has the same name, and this does not end by itself';
+      return 'another cluster has the same name, which requires manual intervention';
     case 'quorum':
       // Missing voters have names.
       return nodes.length === 0 ? 'waiting for etcd' : `waiting for a quorum of voters${whom}`;

@@ -2,13 +2,13 @@
  * Checks the application beside this node, and publishes in a tag when it fails: the leader then gives its shards to other nodes
  * (core/sharding/failing-applications.ts). Until the first success the application counts as one that has not started.
  */
-import { spawn } from 'node:child_process';
 import { get } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { NodeHandle } from '../handle/node-handle.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_APPLICATION } from '../model/tags.ts';
+import { killShell, spawnShell } from '../io/platform/shell.ts';
 
 export interface ApplicationCheckOptions {
   readonly handle: Pick<NodeHandle, 'setTags'>;
@@ -58,14 +58,14 @@ export class ApplicationCheck implements Disposable {
     if (this.#state === before || this.#isOver) return;
     if (this.#state === 'down')
       logger.log('warn', 'application', {
-        text: `the application has failed ${this.#failures} checks in a row, and gives its shards away: ${problem}`,
+        text: `the application failed ${this.#failures} consecutive checks, so this node is releasing its shards: ${problem}`,
       });
     else if (before === 'down' || before === 'starting')
-      logger.log('info', 'application', { text: 'the application works: this node may have shards' });
+      logger.log('info', 'application', { text: 'the application is healthy: this node can own shards' });
     await this.#options.handle
       .setTags(new Map([[TAG_APPLICATION, this.#state]]))
       .catch((error: unknown) =>
-        logger.log('warn', 'application', { text: `its state cannot be told: ${String(error)}` }),
+        logger.log('warn', 'application', { text: `failed to publish the application's state: ${String(error)}` }),
       );
   }
 
@@ -109,7 +109,7 @@ export function probeOf(check: string, timeoutMs: number, beats: () => number): 
   return async () => {
     const before = seen;
     seen = beats();
-    return seen > before ? undefined : 'no heartbeat has come since the last check';
+    return seen > before ? undefined : 'no heartbeat was received since the last check';
   };
 }
 
@@ -117,11 +117,11 @@ function askPage(url: string, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const onFailure = (error: Error): void =>
-      resolve(signal.aborted ? `${url} has not answered within ${timeoutMs} ms` : `${url}: ${error.message}`);
+      resolve(signal.aborted ? `${url} did not respond within ${timeoutMs} ms` : `${url}: ${error.message}`);
     const request = (url.startsWith('https:') ? getSecurely : get)(url, { signal, agent: false }, (response) => {
       const { statusCode = 0 } = response;
       response.on('error', onFailure);
-      response.on('end', () => resolve(statusCode < 400 ? undefined : `${url} answers ${statusCode}`));
+      response.on('end', () => resolve(statusCode < 400 ? undefined : `${url} returned status ${statusCode}`));
       response.resume();
     });
     request.on('error', onFailure);
@@ -130,25 +130,16 @@ function askPage(url: string, timeoutMs: number): Promise<string | undefined> {
 
 function runCommand(command: string, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
-    // A process group, so that what the command has started ends with it.
-    const child = spawn('/bin/sh', ['-c', command], { stdio: 'ignore', detached: true });
+    const child = spawnShell(command, { stdio: 'ignore' });
     const limit = setTimeout(() => {
-      resolve(`${command} has not ended within ${timeoutMs} ms`);
-      if (child.pid !== undefined) endGroup(child.pid);
+      resolve(`${command} did not exit within ${timeoutMs} ms`);
+      killShell(child);
     }, timeoutMs);
     const end = (problem: string | undefined): void => {
       clearTimeout(limit);
       resolve(problem);
     };
-    child.once('error', (error) => end(`${command} cannot be run: ${error.message}`));
-    child.once('exit', (code, signal) => end(code === 0 ? undefined : `${command} has ended with ${signal ?? code}`));
+    child.once('error', (error) => end(`${command} could not be run: ${error.message}`));
+    child.once('exit', (code, signal) => end(code === 0 ? undefined : `${command} exited with ${signal ?? code}`));
   });
-}
-
-function endGroup(pid: number): void {
-  try {
-    process.kill(-pid, 'SIGKILL');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
 }

@@ -25,7 +25,7 @@ const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 10_000;
 /** At a start a leader is found within this. */
 const LONG_MS = 2_000;
-/** A node that does not follow the store asks for news so often. */
+/** How often a node that receives no log entries asks for changes: a non-member, or a node without a leader. */
 const ASK_EVERY_MS = 5_000;
 
 export interface FollowerParts {
@@ -40,6 +40,8 @@ export interface FollowerParts {
   /** With the present addresses of the node. */
   readonly config: () => NodeConfig;
   readonly logger: Logger;
+  /** Called with the reason when the other nodes refuse this node's certificate, and with undefined when they accept it. */
+  readonly onRefused?: (reason: string | undefined) => void;
   /** Milliseconds since 1970. */
   readonly now: () => number;
 }
@@ -48,6 +50,7 @@ export class AuthorityFollower implements Disposable {
   readonly #parts: FollowerParts;
   readonly #stop: AbortController = new AbortController();
   readonly #unsubscribe: () => void;
+  readonly #leaderCheck: NodeJS.Timeout;
   #seen: Pick<AuthView, 'exchange' | 'shutOut'>;
   #isWorking = false;
   #isAskedAgain = false;
@@ -69,6 +72,10 @@ export class AuthorityFollower implements Disposable {
       this.#seen = { exchange, shutOut };
       if (isNews) this.#look();
     });
+    // A node that is removed while it is unreachable never receives that entry. It only loses its leader.
+    this.#leaderCheck = setInterval(() => {
+      if (parts.handle.view().leader === undefined && !this.#isWorking) this.#look();
+    }, ASK_EVERY_MS).unref();
     this.#look();
   }
 
@@ -76,6 +83,7 @@ export class AuthorityFollower implements Disposable {
     this.#stop.abort();
     this.#unsubscribe();
     clearTimeout(this.#timer);
+    clearInterval(this.#leaderCheck);
   }
 
   /** One at a time. */
@@ -115,6 +123,7 @@ export class AuthorityFollower implements Disposable {
   async #follow(): Promise<void> {
     const { security, store } = this.#parts;
     const { exchange, shutOut } = await readAuth(store);
+    this.#parts.onRefused?.(undefined);
     const { identity } = security;
     identity.shutOut(shutOut);
     const { certificate, authorities } = identity.material;
@@ -137,7 +146,7 @@ export class AuthorityFollower implements Disposable {
       if (this.#gossipKey !== '') await gossipKeys?.dropOthers();
       this.#believe([signer]);
       logger.log('info', 'security', {
-        text: 'the exchange of the certificate authority is over: the former one counts no more',
+        text: 'CA rotation is complete: the previous CA is no longer trusted',
       });
     }
     await this.#tell(undefined);
@@ -204,11 +213,12 @@ export class AuthorityFollower implements Disposable {
     const text = await whyRefused(gossip, security.identity.material, this.#stop.signal);
     if (text !== undefined && text !== this.#cause) logger.log('error', 'security', { text });
     this.#cause = text;
+    if (text !== undefined) this.#parts.onRefused?.(text);
   }
 
   #report(error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof RenewalRefusedError) return;
-    const text = `this node does not take part in the exchange of the certificate authority yet: ${String(error)}`;
+    const text = `this node cannot take part in the CA rotation yet: ${String(error)}`;
     if (text !== this.#logged && this.#seen.exchange !== undefined)
       this.#parts.logger.log('warn', 'security', { text });
     this.#logged = text;

@@ -31,11 +31,11 @@ export async function certificateByVoter(
     try {
       const issued = await renewedCertificate(at, security.identity.material, subject, { now: now(), signal });
       if (isWanted(issued)) return issued;
-      reasons.push(`${name}: it does not sign by the next authority yet`);
+      reasons.push(`${name}: it does not sign with the new CA yet`);
     } catch (error) {
       signal.throwIfAborted();
       reasons.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
-  throw new Error(reasons.join('; ') || 'no voter is in sight');
+  throw new Error(reasons.join('; ') || 'no voter is reachable');
 }

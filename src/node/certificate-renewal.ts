@@ -64,7 +64,7 @@ export class CertificateRenewal implements Disposable {
       const material = { ...security.identity.material, certificate, key };
       security.folder?.renew(material);
       security.identity.replace(material);
-      const text = `the certificate of this node is renewed, until ${new X509Certificate(material.certificate).validTo}`;
+      const text = `renewed this node's certificate; it is valid until ${new X509Certificate(material.certificate).validTo}`;
       logger.log('info', 'security', { text });
       this.#logged = '';
       this.#schedule();
@@ -72,7 +72,7 @@ export class CertificateRenewal implements Disposable {
     } catch (error) {
       if (this.#stop.signal.aborted) return false;
       const { validTo } = new X509Certificate(security.identity.material.certificate);
-      const text = `the certificate of this node, which ends on ${validTo}, cannot be renewed yet: ${String(error)}`;
+      const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${String(error)}`;
       if (text !== this.#logged) logger.log('warn', 'security', { text });
       this.#logged = text;
       this.#schedule();

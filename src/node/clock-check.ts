@@ -60,13 +60,16 @@ async function differenceText({ handle, now }: ClockCheckOptions): Promise<strin
     .map(({ name }) => name)
     .sort()
     .join(', ');
-  return `${clockText(middle)} that of ${names}: set the one that is wrong, since certificates and tokens begin and end by clocks`;
+  return (
+    `${clockText(middle)} the clock of ${names}: correct the wrong one, because ` +
+    'the validity of certificates and tokens depends on the time'
+  );
 }
 
 /** `aheadMs`: how far the other clock is ahead. */
 export function clockText(aheadMs: number): string {
   const minutes = Math.round(Math.abs(aheadMs) / 60_000);
-  return `the clock of this machine is ${minutes} minutes ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
+  return `this machine's clock is ${minutes} minutes ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
 }
 
 /** Undefined without an answer. Its certificate may not be valid by this very clock, and nothing is told to it. */

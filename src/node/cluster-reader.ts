@@ -26,6 +26,7 @@ import {
   ownerOf,
   type SeenMember,
 } from '../model/cluster-source.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { EndpointChange } from '../model/endpoint-table.ts';
 import type { NodeId } from '../model/ids.ts';
@@ -41,9 +42,14 @@ export class ReaderClosedError extends FunkError {
 }
 
 export interface ReaderOptions {
-  /** Nodes of other clusters are ignored. Unless given, the name of the first node that answers. */
+  /**
+   * The name of the cluster; nodes of other clusters are ignored. Default: the cluster of the first node that responds.
+   */
   readonly clusterName?: string;
-  /** For a secured cluster. */
+  /**
+   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
+   * encrypted.
+   */
   readonly credentials?: ClusterCredentials;
 }
 
@@ -112,6 +118,11 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   /** Called after changes; it must be quick and must not throw. For the changes themselves see the streams. Returns the function that ends it. */
   subscribe(listener: () => void): () => void {
     return this.#listeners.add(listener);
+  }
+
+  /** See {@link ClusterSource.timers}. */
+  get timers(): Timers | undefined {
+    return this.#parts.source.timers;
   }
 
   get hasEnded(): boolean {
@@ -183,7 +194,13 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * The same for a listener, which is never called synchronously. Returns the function that ends it at once, also from within the listener.
    * What a listener throws becomes an uncaught exception.
    */
-  observeEndpoints(listener: (change: EndpointChange) => void, options: { readonly name?: string } = {}): () => void {
+  observeEndpoints(
+    listener: (change: EndpointChange) => void,
+    options: {
+      /** Reports only endpoints with this name, with or without `ep.`. Default: all endpoints. */
+      readonly name?: string;
+    } = {},
+  ): () => void {
     return observeEndpoints(this, listener, options);
   }
 
@@ -194,7 +211,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   async ready(options: FollowOptions = {}): Promise<ClusterPicture> {
     using waiting = this.#untilRefused(options);
     for await (const picture of this.pictures(waiting)) return picture;
-    throw new ReaderClosedError('the reader was closed before any node had answered');
+    throw new ReaderClosedError('the reader was closed before any node responded');
   }
 
   /**
@@ -206,7 +223,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     for await (const { members } of this.pictures(waiting)) {
       for (const [node, endpoint] of liveEndpoints(members, name)) return { node, endpoint };
     }
-    throw new ReaderClosedError(`the reader was closed before anyone published ${endpointTag(name)}`);
+    throw new ReaderClosedError(`the reader was closed before any node published ${endpointTag(name)}`);
   }
 
   /** Ends streams and observers, and closes its connection. Readings stay. */
@@ -270,7 +287,7 @@ export function openClusterReader(addresses: string | readonly string[], options
       throw new InvalidEndpointError(`"${address}" is not a valid host:port`);
     return formatEndpoint(endpoint);
   });
-  if (contacts.length === 0) throw new InvalidEndpointError('no address is given');
+  if (contacts.length === 0) throw new InvalidEndpointError('no address was given');
   const watch = new ClusterWatch({
     contacts: () => contacts,
     random: new SystemRandom(),

@@ -1,5 +1,5 @@
 /** Performs the effects of a turn on sockets, connections and disk, and posts their results back as inputs. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, unreachable } from '../base/assert.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
@@ -9,13 +9,15 @@ import { type ClusterId, isClusterId, isNodeId, type LogIndex, type DataId } fro
 import type { Yielded } from '../model/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
-import { StorageFullError } from '../io/storage/disk-errors.ts';
+import { DiskFailedError, StorageFullError, StoreBrokenError } from '../io/storage/disk-errors.ts';
+import { writeDurably } from '../io/storage/durable-files.ts';
 import type { EtcdLink } from '../io/transport/etcd-link.ts';
 import { writeKeyringFile } from '../io/storage/keyring-file.ts';
 import type { IoEffect, Performer } from './node-loop.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import { isPortRefused } from '../io/transport/port-refusal.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
+import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/exit-codes.ts';
 
 /** Gossip addresses of the others, to find them again after a restart: one `host:port` per line. */
 const PEERS_FILE = 'PEERS';
@@ -149,6 +151,15 @@ export class EffectRunner implements Performer {
     this.#parts.links.flush();
   }
 
+  /** Stops the node. The core blames the disk, so failures with another cause do not go through it. */
+  onStorageFailure(error: unknown): void {
+    const reason = messageOf(error);
+    if (error instanceof DiskFailedError && isOutOfDescriptors(error.errno))
+      this.#parts.stop(reason, EXIT_NO_DESCRIPTORS);
+    else if (error instanceof StoreBrokenError) this.#parts.stop(reason, EXIT_FAILED);
+    else this.#parts.post({ kind: 'persistFailed', reason });
+  }
+
   #useStorage(effect: StorageEffect): void {
     this.#store(effect).then(
       (input) => this.#parts.post(input),
@@ -158,7 +169,7 @@ export class EffectRunner implements Performer {
           this.#parts.post({ kind: 'snapshotRefused', reason: error.message });
         else if (error instanceof StorageFullError && effect.kind === 'installSnapshot')
           this.#parts.post({ kind: 'installRefused', reason: error.message });
-        else this.#parts.post(persistFailed(error));
+        else this.onStorageFailure(error);
       },
     );
   }
@@ -180,11 +191,7 @@ export class EffectRunner implements Performer {
     const folder = this.#parts.dataDir();
     if (folder === undefined) return;
     const path = join(folder, name);
-    const draft = `${path}.tmp`;
-    this.#remembered = this.#remembered
-      .then(() => writeFile(draft, text, { mode: 0o600, flush: true }))
-      .then(() => rename(draft, path))
-      .catch(() => undefined);
+    this.#remembered = this.#remembered.then(() => writeDurably(path, text)).catch(() => undefined);
   }
 
   async #store(effect: StorageEffect): Promise<ClusterInput> {
@@ -208,10 +215,6 @@ export class EffectRunner implements Performer {
         return unreachable(effect);
     }
   }
-}
-
-function persistFailed(error: unknown): ClusterInput {
-  return { kind: 'persistFailed', reason: messageOf(error) };
 }
 
 function messageOf(error: unknown): string {

@@ -14,12 +14,15 @@ import { TAG_EP_SERF } from '../model/tags.ts';
 const PATIENCE_MS = 10_000;
 const LOOKED_AT_MAX = 64;
 const ADVICE =
-  'Keep one of both: stop each node of the other, and start it with an empty --data-dir and with --token, of "funkctl token create"';
+  'Keep one of the two clusters: stop each node of the other, and start it with an ' +
+  'empty --data-dir and a --token from "funkctl token create"';
 
 export interface ForeignClustersOptions {
   readonly handle: Pick<NodeHandle, 'view'>;
   readonly identity: TlsIdentity;
   readonly logger: Logger;
+  /** The application has no logger, so the report also becomes a process warning: both clusters would run its schedules. */
+  readonly isSilent?: boolean;
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** 10 s unless given. */
@@ -58,12 +61,13 @@ export class ForeignClusters implements Disposable {
     try {
       await shownAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
     } catch (error) {
-      const what = error instanceof WrongAuthorityError ? 'is secured by itself' : 'is not secured';
+      const what = error instanceof WrongAuthorityError ? 'was secured separately' : 'is not secured';
       const isAnswer =
         error instanceof WrongAuthorityError || (error instanceof NodeNotReachedError && error.hasAnswered);
       if (signal.aborted || !isAnswer) return;
-      const text = `${formatEndpoint(at)} is of another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
+      const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
       logger.log('warn', 'security', { text });
+      if (this.#options.isSilent === true) process.emitWarning(text, 'FunknodeWarning');
     }
   }
 }

@@ -12,20 +12,27 @@ import type { NodeRole, NodeState } from '../model/node-state.ts';
 import type { MemberView, NodeView } from '../model/node-view.ts';
 import type { Ownership } from '../model/shard-map.ts';
 import { withLiveOptions } from '../config/live-options.ts';
-import { type ReloadReport, reloadLines, withProblems } from '../model/reload-report.ts';
+import { type ReloadReport, reloadLines } from '../model/reload-report.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
 import { withAddress } from '../config/address-wait.ts';
 import { isOnMachine } from '../config/host-interface.ts';
 import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
-import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from './node-runner.ts';
+import {
+  CREATE_RUNNER,
+  type CreateRunner,
+  type NodeRunner,
+  type NodeRunnerHooks,
+  NotRunningError,
+} from './node-runner.ts';
 import { type ClusterTls, clusterTls } from '../io/tls/secure-options.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ShardHooks } from '../model/ports/shard-hooks.ts';
 import { callGuarded, callListener } from './guarded-calls.ts';
 import { askHandle, KvClient } from '../handle/kv-client.ts';
 import type { NodeHandle } from '../handle/node-handle.ts';
+import { timersOf } from '../handle/timers-of.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import { hookCalls } from './shard-hooks.ts';
 import {
@@ -40,11 +47,17 @@ import { ThreadNode } from './thread-node.ts';
 
 /** For closing the sessions of the key-value store. Those that stay open expire after an hour. */
 const SESSIONS_CLOSE_MS = 500;
+/** With other members, the sessions also close while the node leaves the cluster. */
+const SESSIONS_HEAD_START_MS = 100;
 
 /** Callbacks of the application, all called in its thread. */
 export interface FunkNodeHooks extends ShardHooks {
+  /** Receives the node's log lines of all levels. Default: nothing is logged. */
   readonly logger?: Logger;
-  /** Reads the settings again for {@link FunkNode.reload}, and for `funkctl reload`. Without it only keys and certificates are read again. */
+  /**
+   * Returns the current settings for {@link FunkNode.reload} and `funkctl reload`. Default: only keys and certificates
+   * are reloaded.
+   */
   readonly onReload?: () => NodeOptions | NodeConfig | Promise<NodeOptions | NodeConfig>;
 }
 
@@ -97,17 +110,19 @@ export class FunkNode implements AsyncDisposable {
   /**
    * Resolves when the node is Operational, which means that its cluster has a leader, and when `onAcquire` has taken over its shards, if there is
    * such a hook. Call it after `start`; it waits for that, too. Rejects with {@link NotReadyError}, which says what the node waits for, after
-   * `timeoutMs`; with the reason of the signal; with StoppedError when the node stops first.
+   * `timeoutMs`; with the reason of the signal; with StoppedError when the node stops first. After 5 to 10 s it reports what it waits for,
+   * to the logger or else as a process warning.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
     const started = this.#starting?.then(() => this.handle);
     if (started === undefined) throw new NotRunningError('the node has not been started');
-    await whenReady(started, options);
+    await whenReady(started, options, (text) => this.#report('warn', 'ready', text));
   }
 
   /**
-   * Leaves the cluster: moves its shards away, gives up its vote (unless `autoJoin` is false), leaves gossip; then closes everything.
-   * Leaving takes 13 s at most, closing each part 8 s. Safe to call at any time, and again.
+   * Leaves the cluster: moves its shards away, hands over leadership, leaves gossip; then closes everything. A voter keeps its vote unless a spare
+   * node takes it over, or the cluster must shrink to keep its quorum (see `minVoters`).
+   * It normally takes less than a second, and less than 1.6 s among workers on one machine or when all nodes stop together. Leaving takes 13 s at most, closing each part 8 s. Safe to call at any time, and again.
    */
   stop(): Promise<void> {
     this.#stopAsked.abort(new NotRunningError('the node was stopped before it had an address'));
@@ -124,12 +139,11 @@ export class FunkNode implements AsyncDisposable {
     const runner = this.#runner;
     if (runner === undefined) throw new NotRunningError('the node has not been started');
     const { config, problems } = await this.#readSettings();
-    const report = await runner.reload(config);
+    const report = await runner.reload(config, problems);
     this.#config = withLiveOptions(this.#config, config);
-    const whole = withProblems(report, problems);
-    const level = whole.refused.length > 0 ? 'warn' : 'info';
-    for (const text of reloadLines(whole)) this.#hooks.logger?.child('reload').log(level, 'reload', { text });
-    return whole;
+    const level = report.refused.length > 0 ? 'warn' : 'info';
+    for (const text of reloadLines(report)) this.#hooks.logger?.child('reload').log(level, 'reload', { text });
+    return report;
   }
 
   /**
@@ -264,7 +278,11 @@ export class FunkNode implements AsyncDisposable {
    * The replicated key-value store, with the semantics of etcd; usable from any node. Writes are retried until their timeout and take effect once;
    * reads are linearizable unless `consistency` says otherwise. Its calls throw {@link NotRunningError} before `start`.
    */
-  readonly kv: KvClient = new KvClient(askHandle(() => this.handle));
+  readonly kv: KvClient = new KvClient(
+    askHandle(() => this.handle),
+    undefined,
+    () => timersOf(this.#runner?.handle),
+  );
 
   /** The public streams; see `NodeStreams`. @throws {NotRunningError} before `start`. */
   get streams(): NodeStreams {
@@ -296,12 +314,11 @@ export class FunkNode implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; make a new one');
+    if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
     for (let isStarted = false; !isStarted; ) {
-      this.#config = await withAddress(this.#config, {
-        signal: this.#stopAsked.signal,
-        tell: (text) => this.#logNetwork(text),
-      });
+      const wait = { signal: this.#stopAsked.signal, tell: (text: string) => this.#report('info', 'network', text) };
+      // A node of a test cluster uses no interface of this machine.
+      if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);
       this.#stopAsked.signal.throwIfAborted();
       this.#opening = this.#makeRunner();
       this.#runner = await this.#opening;
@@ -322,10 +339,10 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /** Without a logger it becomes a warning of the process: a start that waits must be visible. */
-  #logNetwork(text: string): void {
+  #report(level: 'info' | 'warn', topic: string, text: string): void {
     const { logger } = this.#hooks;
     if (logger === undefined) process.emitWarning(text, 'FunknodeWarning');
-    else logger.child('network').log('info', 'network', { text });
+    else logger.child(topic).log(level, topic, { text });
   }
 
   async #makeRunner(): Promise<NodeRunner> {
@@ -338,6 +355,8 @@ export class FunkNode implements AsyncDisposable {
         for (const listener of this.#listeners) callListener(listener, event);
       },
     };
+    const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];
+    if (createRunner !== undefined) return createRunner(this.#config, hooks);
     if (this.#config.thread === 'caller') {
       // Loaded only in the thread that runs it: the modules take some 20 MB.
       const { LocalNode } = await import('./local-node.ts');
@@ -348,7 +367,10 @@ export class FunkNode implements AsyncDisposable {
 
   async #stop(): Promise<void> {
     const runner = await this.#opening?.catch(() => undefined);
-    if (this.#runner?.handle !== undefined) await settledWithin(this.kv.close(), SESSIONS_CLOSE_MS);
+    if (this.#runner?.handle !== undefined) {
+      const isAlone = this.members.filter(({ status }) => status === 'alive').length <= 1;
+      await settledWithin(this.kv.close(), isAlone ? SESSIONS_CLOSE_MS : SESSIONS_HEAD_START_MS);
+    }
     await runner?.stop();
   }
 }

@@ -52,7 +52,7 @@ export class GossipKeys {
     this.#folder?.keepGossipKeys(keys);
     await new Promise<void>((resolve, reject) => {
       this.#loop.request({ kind: 'setKeys', keys }, (outcome) => {
-        if (outcome.kind === 'refused') reject(new Error(`the keys for gossip cannot be changed: ${outcome.reason}`));
+        if (outcome.kind === 'refused') reject(new Error(`failed to change the gossip keys: ${outcome.reason}`));
         else resolve();
       });
     });

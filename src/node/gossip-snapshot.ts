@@ -2,9 +2,11 @@
  * Writes Serf's snapshot file while a node runs: the known members and the Lamport times seen. After a crash the node rejoins by itself and
  * does not take old events for new ones. Changes are appended; the file is rewritten when it has grown. serf-wire.md 19.1.
  */
-import { type FileHandle, mkdir, open, readFile, rename, unlink } from 'node:fs/promises';
+import { type FileHandle, open, readFile, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { ConfigError } from '../config/config-error.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { makeDirectoryDurablySync, syncDirectory } from '../io/storage/durable-files.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import {
@@ -17,6 +19,7 @@ import {
 } from '../wire/serf/snapshot-file.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../handle/node-handle.ts';
+import { renameAsync } from '../io/platform/files.ts';
 
 const FLUSH_MS = 500;
 /** Smaller files are not rewritten. */
@@ -56,14 +59,16 @@ export class GossipSnapshot {
     this.#bytes = bytes;
   }
 
-  /** Undefined without `--snapshot`. Rejects as `open` does. */
+  /** Undefined without `--snapshot`. Rejects with {@link ConfigError} if the file cannot be used. */
   static async ofConfig(
     { snapshot: path, rejoinAfterLeave: rejoinsAfterLeave }: NodeConfig,
     logger: Logger,
   ): Promise<GossipSnapshot | undefined> {
     if (path === undefined) return undefined;
     const onWarning = (text: string): void => logger.log('warn', 'snapshot', { text });
-    return await GossipSnapshot.open({ path, rejoinsAfterLeave, onWarning });
+    return await GossipSnapshot.open({ path, rejoinsAfterLeave, onWarning }).catch((error: Error) => {
+      throw new ConfigError([`snapshot: ${path} cannot be used: ${error.message}`]);
+    });
   }
 
   /** Rejects with the system's error when the file can be neither read nor created. */
@@ -73,9 +78,10 @@ export class GossipSnapshot {
       throw error;
     });
     const before = readSnapshot(text, options);
-    if (before.skipped > 0) options.onWarning(`${options.path}: ${before.skipped} lines are not understood`);
-    await mkdir(dirname(options.path), { recursive: true });
+    if (before.skipped > 0) options.onWarning(`${options.path}: skipped ${before.skipped} unrecognized lines`);
+    makeDirectoryDurablySync(dirname(options.path), 0o777);
     const file = await open(options.path, 'a');
+    if (text === '') await syncDirectory(dirname(options.path));
     const snapshot = new GossipSnapshot(options, before, file, Buffer.byteLength(text));
     // An incomplete last line must not merge with the next one.
     if (text !== '' && !text.endsWith('\n')) snapshot.#buffered = '\n';
@@ -180,21 +186,19 @@ export class GossipSnapshot {
     try {
       await fresh.appendFile(text);
       await fresh.sync();
-      await rename(beside, path);
+      // Windows cannot replace an open file.
+      await this.#file?.close();
+      this.#file = undefined;
+      await renameAsync(beside, path);
     } catch (error) {
       await fresh.close();
       await unlink(beside).catch(() => undefined);
+      this.#file ??= await open(path, 'a');
       throw error;
     }
-    await this.#file?.close();
     this.#file = fresh;
     this.#bytes = Buffer.byteLength(text);
-    const folder = await open(dirname(path), 'r');
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await syncDirectory(dirname(path));
   }
 
   /** Warns once: a full disk fails at every flush. */

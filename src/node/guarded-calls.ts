@@ -20,7 +20,8 @@ export function callListener(listener: (event: NodeEvent) => void, event: NodeEv
 
 export function callListenerSoon(listener: (event: NodeEvent) => void, event: NodeEvent): () => void {
   let isWanted = true;
-  queueMicrotask(() => {
+  // Not queueMicrotask, which the fake timers of Jest replace.
+  void Promise.resolve().then(() => {
     if (isWanted) callListener(listener, event);
   });
   return () => {

@@ -39,7 +39,7 @@ async function gossipOf(name: string): Promise<JoinName> {
     const raft = parseEndpoint(URL_TEXT.exec(name)?.[1] ?? '');
     if (raft === undefined) throw new Error('not http://host:port');
     const { endpoints, failures } = await resolveJoin([formatEndpoint(await gossipAddressAt(raft))]);
-    if (failures[0] !== undefined) throw new Error(`its node gossips at ${failures[0]}`);
+    if (failures[0] !== undefined) throw new Error(`the node's gossip address is ${failures[0]}`);
     return { name, addresses: endpoints };
   } catch (error) {
     return { name, addresses: [], problem: error instanceof Error ? error.message : String(error) };

@@ -41,7 +41,9 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
     const areAllWrong = reasons.length > 0 && outcome.reasons.length === reasons.length;
     if (!config.zeroconf && areAllWrong && outcome.reasons.every(isFinal))
       throw new ConfigError(reasons.map((reason) => `token: ${reason}`));
-    const text = `no node of the cluster gives this one a certificate yet: ${reasons.join('; ') || 'mDNS finds none: start another node with --zeroconf, too, or name one with --join'}`;
+    const text =
+      'no node of the cluster has issued a certificate to this node yet: ' +
+      `${reasons.join('; ') || 'mDNS found no nodes: start another node with --zeroconf as well, or specify one with --join'}`;
     // One reason tells the time.
     const reason = text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '');
     if (reason !== logged) logger.log('warn', 'security', { text });

@@ -13,9 +13,12 @@ import { callGuarded } from './guarded-calls.ts';
 import { LivenessRuntime } from './liveness-runtime.ts';
 
 export interface LivenessCheckerOptions {
-  /** Time between probes of a peer, 10 to 60000 ms. Default 150. */
+  /** The interval between probes of a peer, in milliseconds, from 10 to 60,000. Default: 150. */
   readonly intervalMs?: number;
-  /** A peer is dead when its missed echoes outnumber the received ones by this, 1 to 100. Default 3. */
+  /**
+   * A peer is considered dead when its missed replies outnumber the received ones by this many, from 1 to 100. Default:
+   * 3.
+   */
   readonly retries?: number;
 }
 
@@ -72,10 +75,10 @@ export class LivenessChecker implements AsyncDisposable {
   add(id: string, endpoint: Endpoint | string): void {
     const at = typeof endpoint === 'string' ? parseEndpoint(endpoint) : endpoint;
     if (at === undefined || at.port === 0) {
-      throw new LivenessSettingsError(`${id}: to be checked takes host:port, not ${JSON.stringify(endpoint)}`);
+      throw new LivenessSettingsError(`${id}: the address to check must be host:port, not ${JSON.stringify(endpoint)}`);
     }
     if (!this.#wanted.has(id) && this.#wanted.size >= this.#config.watchedMax) {
-      throw new LivenessSettingsError(`${id}: a checker watches ${this.#config.watchedMax} peers at most`);
+      throw new LivenessSettingsError(`${id}: a checker can watch at most ${this.#config.watchedMax} peers`);
     }
     if (this.#closed) return;
     this.#wanted.set(id, at);

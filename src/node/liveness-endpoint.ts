@@ -29,7 +29,7 @@ export class LivenessEndpoint implements AsyncDisposable {
     const at = typeof endpoint === 'string' ? parseEndpoint(endpoint) : endpoint;
     checkCall({ endpoint: optional(endpointCheck) }, at);
     if (at === undefined || isIP(at.host) === 0) {
-      throw new LivenessSettingsError(`a liveness endpoint is an IP address and a port, not ${shown(endpoint)}`);
+      throw new LivenessSettingsError(`a liveness endpoint must be an IP address and a port, not ${shown(endpoint)}`);
     }
     const runtime = new LivenessRuntime(DEFAULT_LIVENESS_CONFIG, () => undefined);
     try {

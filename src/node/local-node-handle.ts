@@ -28,6 +28,7 @@ import { checkedInput, type RequestAnswer, type RequestInput, type RequestName }
 import type { NodeLoop } from './node-loop.ts';
 import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
+import { contained, type ReportFailure } from '../model/contained-failures.ts';
 
 /** A request with its input, as the core takes all but those to the key-value store. */
 type RequestMessage = { [Name in RequestName]: { readonly kind: Name } & RequestInput<Name> }[RequestName];
@@ -46,13 +47,22 @@ export class LocalNodeHandle extends NodeHandle {
   readonly #loop: NodeLoop;
   readonly #clock: SystemClock;
   readonly #io: IoStats;
-  readonly #routing: RoutingTally = new RoutingTally();
+  #routing: RoutingTally = new RoutingTally();
+  #reportFailure: ReportFailure | undefined;
 
   constructor(loop: NodeLoop, clock: SystemClock, io: IoStats) {
     super();
     this.#loop = loop;
     this.#clock = clock;
     this.#io = io;
+  }
+
+  /** A handle for the node's own servers. An error in one of their listeners is reported; one in an application's listener is an uncaught exception. */
+  forServers(reportFailure: ReportFailure): LocalNodeHandle {
+    const handle = new LocalNodeHandle(this.#loop, this.#clock, this.#io);
+    handle.#routing = this.#routing;
+    handle.#reportFailure = reportFailure;
+    return handle;
   }
 
   view(): NodeView {
@@ -74,7 +84,8 @@ export class LocalNodeHandle extends NodeHandle {
   }
 
   subscribe(listener: (event: NodeEvent) => void): () => void {
-    return this.#loop.subscribe(listener);
+    const report = this.#reportFailure;
+    return this.#loop.subscribe(report === undefined ? listener : contained(report, 'handling an event', listener));
   }
 
   owns(shard: ShardId): Ownership | undefined {

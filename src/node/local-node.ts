@@ -1,26 +1,27 @@
 /** A whole node in this thread: opens disk, sockets, core and servers in order, and closes them in reverse. */
 import type { Socket } from 'node:net';
-import { Cluster } from '../core/cluster/cluster.ts';
+import type { Cluster } from '../core/cluster/cluster.ts';
 import { present } from '../base/assert.ts';
-import { Discovery } from '../servers/discovery/discovery.ts';
-import { strandedText, type StrandedNode } from '../servers/discovery/stranded.ts';
+import type { Discovery } from '../servers/discovery/discovery.ts';
 import type { UserAccess } from '../servers/access/user-access.ts';
 import { EtcdServer } from '../servers/etcd/etcd-server.ts';
 import { createManagementServer, type ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
+import { ContainedFailures } from '../model/contained-failures.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { NodeEvent } from '../model/node-event.ts';
-import type { ReloadReport } from '../model/reload-report.ts';
+import { type ReloadReport, withProblems } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
-import { clusterConfigOf } from '../config/cluster-config.ts';
 import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
 import { standingOn } from '../config/endpoint-config.ts';
 import { type HostInterface, isLoopback } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
+import { createCore } from './create-core.ts';
+import { createNodeDiscovery } from './node-discovery.ts';
 import { announced, NodeEndpoints } from './node-endpoints.ts';
 import { type NodeSockets, openSockets } from './node-sockets.ts';
 import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from './node-runner.ts';
@@ -37,7 +38,7 @@ import { NodeLoop } from './node-loop.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
 import { latestConfiguration } from '../io/storage/data-directory.ts';
 import { CurrentStorage } from '../io/storage/current-storage.ts';
-import { readFollowed, readPeers, readYielded, EffectRunner } from './effect-runner.ts';
+import { readPeers, EffectRunner } from './effect-runner.ts';
 import { ShardHookCalls } from './shard-hook-calls.ts';
 import { settledWithin } from '../io/with-timeout.ts';
 import { SystemClock } from '../io/system-clock.ts';
@@ -51,16 +52,17 @@ import { ownTags } from './own-tags.ts';
 import { reloadNode } from './reload.ts';
 import { takeRootPassword } from './root-password.ts';
 import { SecuredNode } from './secured-node.ts';
+import { runStandIns, type StandInHooks } from './stand-ins.ts';
 import { SerfAgent } from './serf-agent.ts';
+import { ConnectionBudget } from '../model/connection-budget.ts';
+import { readDescriptorLimit } from '../io/descriptor-limit.ts';
 
 /** For an application that gives no logger. */
 const SILENT: Logger = { log: () => {}, child: () => SILENT };
-/** Grace for a node that mDNS shows and that cannot be reached: a node without a cluster may still move to our network. */
-const STRANDED_MS = 5_000;
 /** For closing each part: storage, sockets, servers. */
 const CLOSE_MS = 8_000;
 
-export interface LocalNodeHooks extends NodeRunnerHooks {
+export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
   /** Called in every turn before its effects are performed, and at the stop. */
   readonly publish?: (loop: NodeLoop) => void;
   /** The core exists and has had no input yet. */
@@ -76,6 +78,8 @@ export class LocalNode implements NodeRunner {
   #given: NodeConfig;
   readonly #hooks: LocalNodeHooks;
   readonly #serfAgent: SerfAgent;
+  readonly #failures: ContainedFailures;
+  readonly #connections: ConnectionBudget;
   readonly #closers: (() => Promise<void>)[] = [];
   #handle: LocalNodeHandle | undefined;
   #store: LocalStoreAccess | undefined;
@@ -90,6 +94,9 @@ export class LocalNode implements NodeRunner {
   #addresses: AddressWatch | undefined;
   #endpoints: NodeEndpoints | undefined;
   #secured: SecuredNode | undefined;
+  #reloadFailures = 0;
+  #isHalted = false;
+  readonly #onReloadFailed = (): void => void this.#reloadFailures++;
   readonly #beats: { count: number } = { count: 0 };
   /** Ends the wait for a cluster that gives this node a certificate. */
   readonly #stopAsked: AbortController = new AbortController();
@@ -100,7 +107,13 @@ export class LocalNode implements NodeRunner {
     this.#config = config;
     this.#given = config;
     this.#hooks = hooks;
-    this.#serfAgent = new SerfAgent(config, () => new SystemClock().wall());
+    this.#serfAgent = new SerfAgent(
+      config,
+      () => new SystemClock().wall(),
+      () => this.#failures,
+    );
+    this.#failures = new ContainedFailures(this.#logger('node'), () => performance.now());
+    this.#connections = new ConnectionBudget(readDescriptorLimit(), this.#logger('network'), () => performance.now());
   }
 
   start(): Promise<void> {
@@ -109,20 +122,35 @@ export class LocalNode implements NodeRunner {
   }
 
   stop(): Promise<void> {
-    this.#stopAsked.abort(new NotRunningError('the node was stopped before a cluster had let it join'));
+    this.#stopAsked.abort(new NotRunningError('the node was stopped before it joined a cluster'));
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
-  async reload(next: NodeConfig): Promise<ReloadReport> {
+  /** Closes the node without leaving the cluster. */
+  halt(): Promise<void> {
+    this.#loop?.stop('halted', 0);
+    this.#isHalted = true;
+    return this.stop();
+  }
+
+  async reload(next: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
     const [handle, loop, secured] = [this.#handle, this.#loop, this.#secured];
     if (handle === undefined || loop === undefined) throw new NotRunningError('the node has not been started');
     const onHandlers = (config: NodeConfig): void =>
-      this.#serfAgent.handleEvents(handle, this.#logger('handlers'), config);
+      this.#serfAgent.handleEvents(
+        handle.forServers(this.#failures.reporter('other')),
+        this.#logger('handlers'),
+        config,
+      );
     const parts = { handle, loop, secured, config: this.#config, onHandlers };
-    const { report, given } = await reloadNode(parts, this.#given, next);
+    const { report, given } = await reloadNode(parts, this.#given, next).catch((error: unknown) => {
+      this.#failures.reporter('file')(error, 'reload');
+      throw error;
+    });
     this.#given = given;
-    return report;
+    if (problems.length + report.refused.length > 0) this.#onReloadFailed();
+    return withProblems(report, problems);
   }
 
   get dataDir(): string | undefined {
@@ -143,11 +171,10 @@ export class LocalNode implements NodeRunner {
   }
 
   async #start(): Promise<void> {
-    if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; make a new one');
+    if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
     try {
       await this.#open();
-      if (this.#loop?.isStopped === true)
-        throw new NotRunningError('the node broke while it started: it is closed again');
+      if (this.#loop?.isStopped === true) throw new NotRunningError('the node failed during startup and was closed');
     } catch (error) {
       await this.#close();
       throw error;
@@ -178,26 +205,16 @@ export class LocalNode implements NodeRunner {
       identity: secured?.identity,
       gossipKeys: () => this.#loop?.cluster.gossipKeys ?? [],
       onSecured: this.#onSecured,
+      onReloadFailed: this.#onReloadFailed,
+      failures: this.#failures,
+      connections: this.#connections,
     });
     const listening = new NodeEndpoints(sockets);
     this.#endpoints = listening;
-    const cluster = new Cluster(
-      clusterConfigOf(config, storage, listening.gossip(config), {
-        followed: await readFollowed(this.dataDir),
-        yielded: await readYielded(this.dataDir),
-        dataDir: this.dataDir,
-        gossipKeys: secured?.gossipKeys,
-        startedAt: clock.monotonic(),
-        startedWallMs: clock.wall(),
-        remembersPeers: remembered.length > 0,
-        hasReleaseHook: this.#hooks.onRelease !== undefined,
-        hasAcquireHook: this.#hooks.onAcquire !== undefined,
-        startsLoading: this.#hooks.onAcquire !== undefined && this.#hooks.servesBeforeAcquired !== true,
-      }),
-      storage.log.recovered,
-      storage.log.clusterId,
-      random,
-    );
+    const cluster = await createCore(config, {
+      ...{ storage, dataDir: this.dataDir, gossip: listening.gossip(config), gossipKeys: secured?.gossipKeys },
+      ...{ remembersPeers: remembered.length > 0, hooks: this.#hooks, clock, random },
+    });
     const { handle, loop } = this.#run(cluster, clock, sockets);
     const management = config.doors.has('management') ? await this.#serveManagement(handle) : undefined;
     if (management !== undefined) listening.add('management', management, () => management.endpoint);
@@ -206,7 +223,7 @@ export class LocalNode implements NodeRunner {
     const clients = config.doors.has('client') ? await this.#serveClients(handle) : undefined;
     if (clients !== undefined) listening.add('client', clients, () => clients.local);
     this.#closers.push(() => this.#serfAgent.close());
-    await this.#serfAgent.listen(handle, () => void this.stop());
+    await this.#serfAgent.listen(handle, () => void this.stop(), this.#connections.gate('serf_rpc'));
     this.#serfAgent.handleEvents(handle, this.#logger('handlers'));
     const endpoints = listening.published(config);
     snapshot?.follow(handle);
@@ -226,6 +243,8 @@ export class LocalNode implements NodeRunner {
     if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints);
     this.#followAddresses(handle, loop);
     this.#takeRootPassword();
+    const host = { handle, dataDir: this.dataDir, logger: this.#logger('cluster'), Node: LocalNode };
+    this.#closers.push(await runStandIns({ ...host, config: () => standingOn(this.#given, this.#config.interface) }));
   }
 
   heartbeat(): void {
@@ -252,8 +271,10 @@ export class LocalNode implements NodeRunner {
       isOnlyVoter: latestConfiguration(log.recovered)?.voters.length === 1,
       peers,
       logger: this.#logger('security'),
+      isSilent: this.#hooks.logger === undefined,
       now: () => clock.wall(),
       certificateLifeMs: this.#hooks.certificateLifeMs,
+      onReloadFailed: this.#onReloadFailed,
       signal: this.#stopAsked.signal,
     });
     this.#closers.push(async () => secured?.[Symbol.dispose]());
@@ -288,15 +309,15 @@ export class LocalNode implements NodeRunner {
       post: (input) => this.#loop?.post(input),
       stop: (reason, exitCode) => this.#fail(reason, exitCode),
     });
-    const loop = new NodeLoop(cluster, clock, performer, this.#hooks.publish);
+    const loop = new NodeLoop(cluster, clock, performer, this.#failures, this.#hooks.publish);
     const io = { peers: () => links.stats, storage: () => this.#storage?.stats };
-    const handle = new LocalNodeHandle(loop, clock, io);
+    this.#handle = new LocalNodeHandle(loop, clock, io);
+    const handle = this.#handle.forServers(this.#failures.reporter('other'));
     this.#loop = loop;
     this.#currentStorage.watch({
       onDiskSpace: (diskSpace) => loop.post({ kind: 'diskSpace', diskSpace }),
-      onFailure: ({ message }) => loop.post({ kind: 'persistFailed', reason: message }),
+      onFailure: (error) => performer.onStorageFailure(error),
     });
-    this.#handle = handle;
     const { history, close } = openHistory(handle, this.dataDir, this.#logger('history'));
     this.#history = history;
     this.#closers.push(close);
@@ -309,7 +330,7 @@ export class LocalNode implements NodeRunner {
     });
     this.#shardHooks = new ShardHookCalls(this.#hooks, handle, this.#logger('shards'));
     this.#closers.push(async () => this.#shardHooks?.close());
-    this.#hooks.onRunning?.(handle);
+    this.#hooks.onRunning?.(this.#handle);
     loop.subscribe((event) => this.#onEvent(event));
     const delay = new LoopDelay(clock, (p99Ms) => {
       loop.stats.delayP99Ms = p99Ms;
@@ -321,12 +342,14 @@ export class LocalNode implements NodeRunner {
 
   async #serveManagement(handle: LocalNodeHandle): Promise<ManagementServer> {
     const loop = present(this.#loop, 'a running node has a loop');
-    const plain = await managementTls(this.#config, this.#logger('security'), this.#closers);
+    const plain = await managementTls(this.#config, this.#logger('security'), this.#closers, this.#onReloadFailed);
     const management = await bindAny('management-endpoint', this.#config.endpoints.management, (endpoint) =>
       createManagementServer({
         handle,
         endpoint,
         logger: this.#logger('management'),
+        reportFailure: this.#failures.reporter('management'),
+        admit: this.#connections.gate('management'),
         store: present(this.#store, 'a running node has a store'),
         access: present(this.#access, 'a running node has users'),
         history: this.#history,
@@ -349,11 +372,15 @@ export class LocalNode implements NodeRunner {
       history: this.#history,
       identity: this.#secured?.identity,
       logger: this.#logger('http'),
+      failures: this.#failures,
+      connections: this.#connections,
       ask: management && ((call) => management.ask(call)),
       servers: {
         management: () => management?.stats(),
         discovery: () => this.#discovery?.stats(),
         serfRpc: () => this.#serfAgent.rpcStats(),
+        failures: () => this.#failures.counts(),
+        reloadFailures: () => this.#reloadFailures,
       },
     });
     this.#metrics = metrics;
@@ -366,8 +393,9 @@ export class LocalNode implements NodeRunner {
     const [store, access] = [present(this.#store, 'a running node has a store'), present(this.#access, 'and users')];
     const source = this.#metrics;
     const metrics = source && (() => source.render('text'));
+    const [identity, admit] = [this.#secured?.identity, this.#connections.gate('etcd')];
     const clients = await bindAny('client-endpoint', this.#config.endpoints.client, (endpoint) =>
-      EtcdServer.listen({ handle, store, access, endpoint, metrics, identity: this.#secured?.identity }),
+      EtcdServer.listen({ handle, store, access, endpoint, metrics, identity, failures: this.#failures, admit }),
     );
     this.#closers.push(() => clients.close());
     return clients;
@@ -385,6 +413,7 @@ export class LocalNode implements NodeRunner {
       inMemory: inMemory || kind !== 'voter',
       nodeId: this.#config.nodeId ?? keptNodeId(this.#config),
       idPrefix: idPrefixOf(this.#config),
+      lock: this.#hooks.lock,
     });
     this.#storage = opened;
     this.#closers.push(() => opened.release());
@@ -396,23 +425,14 @@ export class LocalNode implements NodeRunner {
   }
 
   async #discover(random: SystemRandom, nodeId: NodeId, endpoints: ReadonlyMap<string, Endpoint>): Promise<void> {
-    const { interface: on, clusterName } = this.#config;
-    const discovery: Discovery = new Discovery({
-      interface: on,
-      reach: on.chosenBy === 'option' ? 'own interface' : 'every interface',
-      clusterName,
-      nodeId,
-      random,
-      onDiscovered: (found) => {
-        this.#handle?.discovered(found);
-        this.#secured?.heard(found.gossip);
-      },
-      // A node of a cluster stays: its peers know it by this address.
-      goTo: async (address) =>
-        this.#handle?.view().clusterId === undefined && (await this.#addresses?.goTo(address)) === true,
-      onStranded: (node) => void setTimeout(() => this.#onStranded(node), STRANDED_MS).unref(),
-      onNote: (text) => this.#logger('discovery').log('info', 'mdns', { text }),
-      onWarning: (text) => this.#logger('discovery').log('warn', 'mdns', { text }),
+    const discovery = createNodeDiscovery({
+      ...{ handle: present(this.#handle, 'a running node has a handle'), nodeId, random, dataDir: this.dataDir },
+      logger: this.#logger('discovery'),
+      reportFailure: this.#failures.reporter('discovery'),
+      config: () => this.#config,
+      onFound: (gossip) => this.#secured?.heard(gossip),
+      goTo: async (address) => (await this.#addresses?.goTo(address)) === true,
+      isStopping: () => this.#stopping !== undefined,
     });
     this.#discovery = discovery;
     this.#closers.push(() => discovery.stop());
@@ -445,15 +465,6 @@ export class LocalNode implements NodeRunner {
     await this.#secured?.readdressed();
   }
 
-  /** Warns of a node that cannot be reached: it would found a second cluster of the same name. */
-  #onStranded(node: StrandedNode): void {
-    const members = this.#handle?.view().members ?? [];
-    const isMember = members.some(({ name, status }) => name === node.nodeId && status === 'alive');
-    if (isMember || this.#stopping !== undefined) return;
-    const text = strandedText(node, this.#config.interface.address);
-    this.#logger('discovery').log('warn', 'mdns', { text });
-  }
-
   #onEvent(event: NodeEvent): void {
     this.#hooks.onEvent(event);
     this.#shardHooks?.onEvent(event);
@@ -467,11 +478,11 @@ export class LocalNode implements NodeRunner {
 
   async #stop(): Promise<void> {
     await this.#starting?.catch(() => undefined);
-    if (this.#loop !== undefined && !this.#loop.isStopped) {
+    if (this.#loop !== undefined && !this.#loop.isStopped && !this.#isHalted) {
       await this.#handle
         ?.leave()
         .catch((error: unknown) => this.#hooks.logger?.log('warn', 'leave', { text: String(error) }));
-      this.#loop.stop('left in order', 0);
+      this.#loop.stop('left gracefully', 0);
     }
     await this.#close();
   }
@@ -480,7 +491,7 @@ export class LocalNode implements NodeRunner {
     this.#loop?.stop('closed', 0);
     for (let close = this.#closers.pop(); close !== undefined; close = this.#closers.pop()) {
       const isClosed = await settledWithin(close(), CLOSE_MS);
-      if (!isClosed) this.#hooks.logger?.log('warn', 'close', { text: 'a part did not close in time' });
+      if (!isClosed) this.#hooks.logger?.log('warn', 'close', { text: 'a component did not close in time' });
     }
     this.#hooks.onClosed?.();
   }

@@ -1,6 +1,5 @@
 /** What a server for clients of etcd asks of the node in this thread. */
 import { existsSync } from 'node:fs';
-import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeHandle } from '../handle/node-handle.ts';
 import type { StoreAccess, StoreWatch } from '../handle/store-access.ts';
@@ -9,6 +8,7 @@ import type { AuthView } from '../model/auth.ts';
 import type { Revision } from '../model/kv.ts';
 import type { StoreAnswer, StoreRequest, WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
+import { removeDurably, writeDurably } from '../io/storage/durable-files.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -46,6 +46,7 @@ export function accessBy(
     get isSecured() {
       return identity?.plain === 'refused';
     },
+    ownId: handle.view().id,
     signsLogins: store.mayChangeUsers,
     wall,
     audit,
@@ -60,7 +61,9 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
     if (!isEnabled || users.some(({ passwordHash }) => passwordHash !== '')) return;
     forget();
     const text =
-      'this data is of a secured cluster, and the certificates are missing, so nobody can log in: put the folder tls/ of this node back into its data directory, or start it with --secure, which makes new ones for all';
+      'this data belongs to a secured cluster, but the certificates are missing, so no one can ' +
+      "log in: restore this node's tls/ directory to its data directory, or start it with " +
+      '--secure, which creates new certificates for the whole cluster';
     logger.log('warn', 'security', { text });
   };
   const forget = store.onAuthChange(look);
@@ -70,11 +73,14 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
 /** The file is there while users are enforced. */
 function memoryIn(dataDir: string, logger: Logger): EnforcementMemory {
   const path = join(dataDir, 'ENFORCED');
+  let saved = Promise.resolve();
   return {
     wasEnforced: existsSync(path),
     remember: (isEnforced) => {
-      const done = isEnforced ? writeFile(path, '') : rm(path, { force: true });
-      done.catch((error: unknown) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }));
+      // In order, so that the file reflects the last change.
+      saved = saved
+        .then(() => (isEnforced ? writeDurably(path, '') : removeDurably(path)))
+        .catch((error: unknown) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }));
     },
   };
 }
@@ -97,13 +103,18 @@ export class LocalStoreAccess implements StoreAccess {
     return this.#loop.cluster.auth;
   }
 
+  reportFailure(error: unknown, operation: string): void {
+    this.#loop.reportFailure(error, operation);
+  }
+
   onAuthChange(listener: () => void): () => void {
     return this.#loop.onAuthChange(listener);
   }
 
   ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
     if (request.kind === 'changeAuth' && !this.mayChangeUsers) {
-      const reason = 'users, roles and tokens of a secured cluster are changed at a voter: this node is none';
+      const reason =
+        'users, roles and tokens of a secured cluster can only be changed on a voter, and this node is not a voter';
       queueMicrotask(() => answered({ kind: 'refused', code: 'INVALID', reason }));
     } else this.#loop.askStore(request, answered);
   }

@@ -11,13 +11,14 @@ export async function managementTls(
   { tls, caFile, certFile, keyFile }: NodeConfig,
   logger: Logger,
   closers: (() => Promise<void>)[],
+  onReloadFailed?: () => void,
 ): Promise<{ readonly identity?: TlsIdentity }> {
   if (!tls || caFile !== undefined || certFile === undefined || keyFile === undefined) return {};
   const clock = new SystemClock();
   try {
     // Nodes forward commands to each other's management port: they believe what their own certificate names.
     const files = { caFile: certFile, certFile, keyFile };
-    const certificates = await OwnCertificates.open(files, { logger, now: () => clock.wall() });
+    const certificates = await OwnCertificates.open(files, { logger, now: () => clock.wall(), onReloadFailed });
     closers.push(async () => certificates[Symbol.dispose]());
     return { identity: certificates.identity };
   } catch (error) {

@@ -22,7 +22,7 @@ export const endpointName: Check = (value, name) => {
 };
 
 /** An endpoint that other nodes can parse and dial. */
-const published: Check = kind('{ host, port } with a host and a port of 1 to 65535', (value) => {
+const published: Check = kind('{ host, port } with a host and a port from 1 to 65535', (value) => {
   if (!isObject(value) || typeof value['host'] !== 'string' || !Number.isInteger(value['port'])) return false;
   const endpoint = { host: value['host'], port: value['port'] as number };
   const read = parseEndpoint(formatEndpoint(endpoint));

@@ -1,7 +1,7 @@
 /** Serf's user events and queries (serf-wire.md 15, 16), for applications. */
 import { callback, fields, optional, signal, text, textOrBytes, yesOrNo } from '../base/arguments.ts';
 import { checkArguments } from '../handle/checked-methods.ts';
-import { utf8 } from '../base/bytes.ts';
+import { toOwnBytes } from '../base/bytes.ts';
 import type { GossipEvent, NetworkCoordinate, QueryParameters } from '../model/gossip-request.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import { eventFeed } from '../servers/events/event-feed.ts';
@@ -57,9 +57,14 @@ export class NodeGossip {
   async userEvent(
     name: string,
     payload: Uint8Array | string = '',
-    { coalesce = true }: { readonly coalesce?: boolean } = {},
+    {
+      coalesce = true,
+    }: {
+      /** Allows receivers to drop the event in favor of a newer one with the same name. Default: true. */
+      readonly coalesce?: boolean;
+    } = {},
   ): Promise<void> {
-    const outcome = await this.#handle().gossip({ kind: 'userEvent', name, payload: bytesOf(payload), coalesce });
+    const outcome = await this.#handle().gossip({ kind: 'userEvent', name, payload: toOwnBytes(payload), coalesce });
     if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
   }
 
@@ -78,7 +83,7 @@ export class NodeGossip {
     { signal, ...parameters }: QueryOptions = {},
   ): AsyncGenerator<QueryAnswer, QueryCounts, undefined> {
     const options = signal === undefined ? {} : { signal };
-    return askQuery(this.#handle(), { ...parameters, name, payload: bytesOf(payload) }, options);
+    return askQuery(this.#handle(), { ...parameters, name, payload: toOwnBytes(payload) }, options);
   }
 
   /** Calls `listener` for every user event from now on. Returns the function that ends it. */
@@ -118,7 +123,9 @@ export class NodeGossip {
   async roundTripMs(from: string, to?: string): Promise<number> {
     const outcome = await this.#handle().gossip({ kind: 'roundTrip', from, ...(to === undefined ? {} : { to }) });
     if (outcome.kind === 'roundTrip') return outcome.seconds * 1_000;
-    throw new RefusedError(outcome.kind === 'refused' ? outcome.reason : 'the node estimates no round trips');
+    throw new RefusedError(
+      outcome.kind === 'refused' ? outcome.reason : 'this node does not estimate round-trip times',
+    );
   }
 
   /** The network coordinate of a member; undefined while it is not known, or when coordinates are disabled. */
@@ -128,7 +135,15 @@ export class NodeGossip {
   }
 
   /** Declares a failed member to have left, everywhere; with `prune` it is removed from the member list. A member that is alive refutes it. */
-  async forceLeave(node: string, { prune = false }: { readonly prune?: boolean } = {}): Promise<void> {
+  async forceLeave(
+    node: string,
+    {
+      prune = false,
+    }: {
+      /** Also removes the member from the member lists immediately. Default: false. */
+      readonly prune?: boolean;
+    } = {},
+  ): Promise<void> {
     const outcome = await this.#handle().gossip({ kind: 'forceLeave', node, prune });
     if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
   }
@@ -136,8 +151,4 @@ export class NodeGossip {
 
 function userEventIn(event: NodeEvent): UserEvent | undefined {
   return event.kind === 'userEvent' ? event : undefined;
-}
-
-function bytesOf(payload: Uint8Array | string): Uint8Array {
-  return typeof payload === 'string' ? utf8(payload) : payload;
 }

@@ -23,19 +23,31 @@ import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from './guarded-calls.ts';
 import { StoreWatches } from './store-watches.ts';
 import { withoutReplaced } from './turn-events.ts';
+import { InvariantError } from '../base/assert.ts';
+import type { ContainedFailures, EntryPoint } from '../model/contained-failures.ts';
+import { EXIT_BROKEN, EXIT_FAILED } from '../model/exit-codes.ts';
 
 /** Inputs waiting for a turn. Beyond it datagrams and peer frames are dropped, whose senders expect losses. */
 const INBOX_MAX = 16_384;
-/** EX_SOFTWARE: a bug, not a problem of the disk, the data or the settings. */
-const EXIT_BROKEN = 70;
 /** When a timer fires this late, sockets were ready before it: they are read first (raft.md 12.3). */
 const LATE_MS = 25;
 
 /** An effect that leaves the core for sockets, disk or process. The loop itself answers callers and calls listeners. */
 export type IoEffect = Exclude<
   ClusterEffect,
-  { kind: 'reply' | 'kvAnswers' | 'storeAnswers' | 'kvWatched' | 'notify' }
+  { kind: 'reply' | 'kvAnswers' | 'storeAnswers' | 'kvWatched' | 'notify' | 'failure' }
 >;
+
+/** The protocols tolerate the loss of these effects, so an error in one of them fails only that one. */
+const SENDS: Readonly<Partial<Record<IoEffect['kind'], EntryPoint>>> = {
+  sendDatagram: 'gossip',
+  openStream: 'gossip',
+  sendStream: 'gossip',
+  closeStream: 'gossip',
+  holdStream: 'gossip',
+  askPort: 'gossip',
+  sendPeer: 'peer',
+};
 
 export interface Performer {
   perform(effect: IoEffect): void;
@@ -48,6 +60,7 @@ export class NodeLoop {
   readonly #clock: SystemClock;
   readonly #watch: ClockWatch;
   readonly #performer: Performer;
+  readonly #failures: ContainedFailures;
   readonly #publish: (loop: NodeLoop) => void;
   #inbox: ClusterInput[] = [];
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
@@ -71,6 +84,8 @@ export class NodeLoop {
   #nextDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
   #isScheduled = false;
   #isRunning = false;
+  /** Stays set if the core throws. */
+  #isInCore = false;
   #isStopped = false;
   #lastEvent: NodeEvent | undefined;
   readonly #stats: LoopStats = { turns: 0, inputs: 0, delayP99Ms: 0, inboxDropped: 0 };
@@ -80,6 +95,7 @@ export class NodeLoop {
     cluster: Cluster,
     clock: SystemClock,
     performer: Performer,
+    failures: ContainedFailures,
     publish: (loop: NodeLoop) => void = () => undefined,
   ) {
     this.#cluster = cluster;
@@ -87,8 +103,9 @@ export class NodeLoop {
     this.#clock = clock;
     this.#watch = new ClockWatch(clock);
     this.#performer = performer;
+    this.#failures = failures;
     this.#publish = publish;
-    this.watches = new StoreWatches(this);
+    this.watches = new StoreWatches(this, failures.reporter('other'));
   }
 
   get cluster(): Cluster {
@@ -105,6 +122,10 @@ export class NodeLoop {
 
   get isStopped(): boolean {
     return this.#isStopped;
+  }
+
+  reportFailure(error: unknown, operation: string): void {
+    this.#failures.reporter('other')(error, operation);
   }
 
   post(input: ClusterInput): void {
@@ -213,13 +234,14 @@ export class NodeLoop {
     this.#publish(this);
     this.#clock.wakeAt(Number.POSITIVE_INFINITY, () => {});
     this.#inbox.length = 0;
-    for (const answer of this.#waiting.values()) answer(STOPPED);
+    for (const answer of this.#waiting.values()) this.#deliver(answer, STOPPED);
     this.#waiting.clear();
     // These requests may be in the log.
-    for (const answer of this.#kvWaiting.values()) answer({ kind: 'unknown', reason: STOPPED_REASON });
+    for (const answer of this.#kvWaiting.values()) this.#deliver(answer, { kind: 'unknown', reason: STOPPED_REASON });
     this.#kvWaiting.clear();
     this.watches.end(STOPPED_REASON);
-    for (const answer of this.#storeWaiting.values()) answer({ kind: 'unknown', reason: STOPPED_REASON });
+    for (const answer of this.#storeWaiting.values())
+      this.#deliver(answer, { kind: 'unknown', reason: STOPPED_REASON });
     this.#storeWaiting.clear();
     this.#endTurn();
     for (const resolve of this.#turnWaiters.splice(0)) resolve();
@@ -231,7 +253,7 @@ export class NodeLoop {
   #schedule(): void {
     if (this.#isScheduled || this.#isRunning) return;
     this.#isScheduled = true;
-    setImmediate(this.#turn);
+    this.#clock.soon(this.#turn);
   }
 
   readonly #onTimer = (): void => {
@@ -241,7 +263,7 @@ export class NodeLoop {
       return;
     }
     this.#isScheduled = true;
-    setImmediate(() => setImmediate(this.#turn));
+    this.#clock.soon(() => this.#clock.soon(this.#turn));
   };
 
   readonly #turn = (): void => {
@@ -251,12 +273,13 @@ export class NodeLoop {
     try {
       this.#run();
     } catch (error) {
-      // The core's state may be inconsistent: it gets no further turn.
+      // The core's state may be inconsistent, or an effect that it relies on is lost: it gets no further turn.
       const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      this.#performer.perform({ kind: 'stop', reason: `a turn of the node failed: ${what}`, exitCode: EXIT_BROKEN });
+      const exitCode = this.#isInCore || error instanceof InvariantError ? EXIT_BROKEN : EXIT_FAILED;
+      this.#performer.perform({ kind: 'stop', reason: `the node loop failed: ${what}`, exitCode });
     }
     this.#isRunning = false;
-    this.#performer.flush?.();
+    this.#contain('peer', 'sending to peers', () => this.#performer.flush?.());
     if (this.#hasToldClients) this.#endTurn();
     if (this.#turnWaiters.length > 0) for (const resolve of this.#turnWaiters.splice(0)) resolve();
     if (this.#isStopped) return;
@@ -275,7 +298,9 @@ export class NodeLoop {
     this.#storeRequests = undefined;
     // Read after the inputs were taken, so that no heartbeat is dated before it was sent (ownership.md 1).
     const now = this.#clock.monotonic();
+    this.#isInCore = true;
     this.#nextDeadline = this.#cluster.turn(inputs, now, effects);
+    this.#isInCore = false;
     this.#stats.turns += 1;
     this.#stats.inputs += inputs.length;
     this.#publish(this);
@@ -292,7 +317,7 @@ export class NodeLoop {
     const { auth } = this.#cluster;
     if (auth === this.#auth) return;
     this.#auth = auth;
-    for (const listener of this.#authListeners) listener();
+    for (const listener of this.#authListeners) this.#contain('other', 'applying a change of permissions', listener);
   }
 
   #perform(effect: ClusterEffect): void {
@@ -314,32 +339,51 @@ export class NodeLoop {
       case 'notify':
         this.#emit(effect.event);
         return;
-      default:
-        this.#performer.perform(effect);
+      case 'failure':
+        this.#failures.reporter(effect.entryPoint)(effect.error, effect.operation);
+        return;
+      default: {
+        const entryPoint = SENDS[effect.kind];
+        if (entryPoint === undefined) this.#performer.perform(effect);
+        else this.#contain(entryPoint, effect.kind, () => this.#performer.perform(effect));
+      }
     }
   }
 
   #answer(requestId: RequestId, outcome: ClusterOutcome): void {
     const answer = this.#waiting.get(requestId);
     this.#waiting.delete(requestId);
-    answer?.(outcome);
+    this.#deliver(answer, outcome);
   }
 
   #answerKv(requestId: RequestId, answer: KvAnswer): void {
     const settle = this.#kvWaiting.get(requestId);
     this.#kvWaiting.delete(requestId);
-    settle?.(answer);
+    this.#deliver(settle, answer);
   }
 
   #answerStore(requestId: RequestId, answer: StoreAnswer): void {
     const settle = this.#storeWaiting.get(requestId);
     this.#storeWaiting.delete(requestId);
-    settle?.(answer);
+    this.#deliver(settle, answer);
+  }
+
+  #deliver<Answer>(callback: ((answer: Answer) => void) | undefined, answer: NoInfer<Answer>): void {
+    this.#contain('other', 'answering a request', () => callback?.(answer));
+  }
+
+  /** Runs code outside the core. The core's turn is complete, so an error here leaves its state intact. */
+  #contain(entryPoint: EntryPoint, operation: string, act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#failures.reporter(entryPoint)(error, operation);
+    }
   }
 
   #endTurn(): void {
     this.#hasToldClients = false;
-    for (const listener of this.#turnListeners) listener();
+    for (const listener of this.#turnListeners) this.#contain('other', 'flushing replies', listener);
   }
 
   #emit(event: NodeEvent): void {

@@ -22,6 +22,11 @@ export interface NodeRunnerHooks {
   readonly onEvent: (event: NodeEvent) => void;
 }
 
+/** The key under which `funknode/testing` passes a {@link CreateRunner} among the hooks of a `FunkNode`. */
+export const CREATE_RUNNER: unique symbol = Symbol('createRunner');
+
+export type CreateRunner = (config: NodeConfig, hooks: NodeRunnerHooks) => NodeRunner;
+
 /** The call needs a node that runs. */
 export class NotRunningError extends FunkError {
   readonly code = 'FUNK_NOT_RUNNING';
@@ -30,7 +35,7 @@ export class NotRunningError extends FunkError {
 /** The node's thread could not be started, or it has ended by itself. */
 export class NodeThreadError extends FunkError {
   readonly code = 'FUNK_THREAD';
-  /** EX_SOFTWARE, as of a turn that failed. */
+  /** Kept for compatibility. The event `stopped` and the program report 1, since no invariant of the core is broken. */
   readonly exitCode = 70;
 }
 
@@ -39,8 +44,8 @@ export interface NodeRunner {
   start(): Promise<void>;
   /** Leaves the cluster and closes everything. May be called at any time, and again. */
   stop(): Promise<void>;
-  /** Takes those of these settings that a running node can take, and reads keys and certificates again. Rejects with NotRunningError. */
-  reload(config: NodeConfig): Promise<ReloadReport>;
+  /** Takes those of these settings that a running node can take, and reads keys and certificates again. `problems` says why new settings were refused; `config` then has the former ones. Rejects with NotRunningError. */
+  reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport>;
   /** The application works; for `appCheck: 'heartbeat'`. */
   heartbeat(): void;
   /** Undefined before the core exists. After the stop it still answers `view` and `stats`. */

@@ -13,6 +13,8 @@ import { PeerLinks } from '../io/transport/peer-links.ts';
 import { UdpSocket } from '../io/transport/udp-socket.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
+import type { ContainedFailures } from '../model/contained-failures.ts';
+import type { ConnectionBudget } from '../model/connection-budget.ts';
 
 export interface NodeSockets {
   readonly gossip: GossipSockets;
@@ -37,6 +39,10 @@ export interface SocketsHost {
   readonly gossipKeys: () => readonly Uint8Array[];
   /** Takes connections to the gossip port of a secured node that begin with TLS. */
   readonly onSecured: (socket: Socket) => void;
+  /** Called when changed certificate files for a standalone etcd are refused. */
+  readonly onReloadFailed: () => void;
+  readonly failures: ContainedFailures;
+  readonly connections: ConnectionBudget;
 }
 
 export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
@@ -51,7 +57,11 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
       closed: (stream, error) => post({ kind: 'streamClosed', stream, error }),
     },
     (bytes, from) => post({ kind: 'datagram', channel: 'gossip', from, bytes }),
-    { toldHost: () => config().endpoints.serf.advertise.host, onSecured: identity && onSecured },
+    {
+      toldHost: () => config().endpoints.serf.advertise.host,
+      onSecured: identity && onSecured,
+      admit: host.connections.gate('gossip'),
+    },
   );
   closers.push(
     () => gossip.udp[Symbol.asyncDispose](),
@@ -68,6 +78,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     {
       frame: (bytes, sender) => post({ kind: 'peerFrame', bytes, sender }),
       unreachable: (peer) => post({ kind: 'peerUnreachable', peer }),
+      reportFailure: host.failures.reporter('peer'),
       gossipAddress: () => {
         const { host, port } = config().endpoints.serf.advertise;
         return { host, port: port === 0 ? gossip.udp.local.port : port };
@@ -77,8 +88,10 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     identity,
   );
   closers.push(() => links[Symbol.asyncDispose]());
-  if (doors.has('raft')) await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at));
-  const etcd = etcdConfig && (await openEtcd(etcdConfig, (answer) => post({ kind: 'etcd', answer }), logger));
+  if (doors.has('raft'))
+    await bindAny('raft-endpoint', endpoints.raft, (at) => links.listen(at, host.connections.gate('peer')));
+  const etcdOptions = etcdConfig && { ...etcdConfig, onReloadFailed: host.onReloadFailed };
+  const etcd = etcdOptions && (await openEtcd(etcdOptions, (answer) => post({ kind: 'etcd', answer }), logger));
   closers.push(async () => etcd?.[Symbol.dispose]());
   return { gossip, liveness, links, etcd };
 }

@@ -19,7 +19,7 @@ export interface NodeThreadData {
   readonly questions: MessagePort;
 }
 
-run(present(parentPort, 'this module is the body of a worker thread'), workerData as NodeThreadData);
+run(present(parentPort, 'this module must run in a worker thread'), workerData as NodeThreadData);
 
 function run(main: MessagePort, data: NodeThreadData): void {
   const { config, hasLogger, hasReleaseHook, hasAcquireHook, servesBeforeAcquired, memory, questions } = data;

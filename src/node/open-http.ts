@@ -17,6 +17,8 @@ import { GuardedStore } from '../servers/etcd/guarded-store.ts';
 import { createHttpServer, type HttpServer } from '../servers/metrics/http-server.ts';
 import { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../servers/metrics/server-stats.ts';
+import type { ContainedFailures } from '../model/contained-failures.ts';
+import type { ConnectionBudget } from '../model/connection-budget.ts';
 
 export interface HttpParts {
   readonly handle: NodeHandle;
@@ -27,6 +29,8 @@ export interface HttpParts {
   readonly history: History | undefined;
   readonly identity: TlsIdentity | undefined;
   readonly logger: Logger;
+  readonly failures: ContainedFailures;
+  readonly connections: ConnectionBudget;
   /** Undefined without a management port. */
   readonly ask: AskManagement | undefined;
   /** Of the other servers. */
@@ -44,7 +48,7 @@ export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   const version = packageVersion();
-  const servers = { ...parts.servers, http: () => http.stats() };
+  const servers = { ...parts.servers, http: () => http.stats(), listeners: () => parts.connections.usage() };
   const metrics = config.metrics === 'none' ? undefined : new NodeMetrics({ handle, servers, version, wall, identity });
   const scrapeMemory = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
   const files = new PageFiles();
@@ -52,12 +56,15 @@ export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
   const console = (await files.isBuilt())
     ? new Console({
         ...{ handle, files, version, wall, access, identity, ask, history, dataDir, ownNames: config.consoleName },
+        reportFailure: parts.failures.reporter('console'),
         storeFor: (caller) => new GuardedStore(store, access ?? OPEN_ACCESS, caller),
       })
     : undefined;
   const http: HttpServer = await bindAny('http-endpoint', config.endpoints.http, (endpoint) =>
     createHttpServer({
       ...{ handle, access, endpoint, metrics, scrapeMemory, logger, identity, console },
+      reportFailure: parts.failures.reporter('http'),
+      admit: parts.connections.gate('http'),
       leaselessMs: config.healthzLease,
     }),
   );

@@ -1,11 +1,13 @@
 /** The identity of a node at its start: read from its data directory, made for a new cluster, or given by a cluster for a token. */
 import { randomBytes, X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ConfigError } from '../config/config-error.ts';
 import { readGossipKeys } from '../config/gossip-keys.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { runningProcess } from '../io/storage/directory-lock.ts';
+import { decideAmongSiblings } from '../io/storage/sibling-slots.ts';
 import { type Authority, createAuthority, issueCertificate, newDomain, newKeyPair } from '../io/tls/authority.ts';
 import { AuthorityKeys } from '../io/tls/authority-keys.ts';
 import { CurrentIdentity } from '../io/tls/current-identity.ts';
@@ -13,6 +15,7 @@ import { IdentityFolder, identityOf, type KeptIdentity } from '../io/tls/identit
 import { OwnCertificateError, type OwnCertificateFiles, OwnCertificates } from '../io/tls/own-certificates.ts';
 import type { PlainConnections, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { fingerprintOf, parseToken } from '../io/tls/token-text.ts';
+import { readUserFile, SECRET_BYTES_MAX } from '../io/user-file.ts';
 import type { GossipChecks } from '../core/swim/swim.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { type Identity, mayBe } from '../model/identity.ts';
@@ -22,11 +25,12 @@ import { clockText } from './clock-check.ts';
 import { keepRound, keptRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
-const TOKEN_FILE_BYTES_MAX = 1_024;
 /** A clock that is wrong by more is worth a warning. */
 const CLOCK_TOLERANCE_MS = 60_000;
 /** How often a clock that is not set yet is read. */
 const CLOCK_LOOK_MS = 500;
+/** An earlier time is certainly wrong, so the certificate is not to blame. */
+const CLOCK_UNSET_BEFORE = Date.UTC(2025, 0);
 /** Other nodes that are asked how far a running cluster is secured, and how long that may take. */
 const ASKED_MAX = 16;
 const ASKED_MS = 3_000;
@@ -43,10 +47,14 @@ export interface SecurityStart {
   /** Gossip ports that the node remembers. */
   readonly peers: readonly Endpoint[];
   readonly logger: Logger;
+  /** The application has given no logger, so `logger` reaches nobody. */
+  readonly isSilent?: boolean;
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Of certificates that are renewed or given; 90 days unless given. For tests. */
   readonly certificateLifeMs?: number | undefined;
+  /** Called when changed certificate files are refused. */
+  readonly onReloadFailed?: () => void;
   /** Ends the wait for a cluster to join. */
   readonly signal: AbortSignal;
 }
@@ -84,38 +92,62 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   if (folder !== undefined && kept !== undefined) {
     for (const text of folder.closeToOthers()) logger.log('warn', 'security', { text });
     refuseOther(folder, kept, start);
-    await untilBegun(kept.authority?.certificate ?? kept.material.certificate, start);
+    await untilBegun(folder, kept, start);
     // The token of a cluster that has exchanged its authority while this node was away, or of another cluster.
     if (token !== undefined && !isByAuthorityOf(token, kept)) return await rejoin(start, folder, token, kept);
     const ended = useProblem(kept, start);
     const usable = ended === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
     if (usable !== undefined)
       return secured({ ...start, plain: await roundOf(start, usable.material) }, folder, usable, undefined);
-    if (token === undefined) throw new ConfigError([`${ended}: start it once with --token, of "funkctl token create"`]);
+    if (token === undefined)
+      throw new ConfigError([`${ended}: start the node once with a --token from "funkctl token create"`]);
   }
   if (token !== undefined) return await join(start, folder, token);
   if (!config.secure) {
     if (config.plainConnections === 'refused') return undefined;
     throw new ConfigError([
-      'plain-connections: this node has no certificate yet: give --secure on the first node of the cluster, and --token on the others',
+      'plain-connections: this node has no certificate yet: ' +
+        'use --secure on the first node of the cluster, and --token on the others',
     ]);
   }
   if (clusterId === undefined) {
     if (config.join.length > 0)
       throw new ConfigError([
-        'secure: it creates a cluster, and this node has none yet: to join that of --join, give --token',
+        'secure: this option creates a new cluster on a node that has none: to join the cluster at --join, use --token',
       ]);
     if (config.bootstrapExpect !== undefined)
       throw new ConfigError([
-        'secure: not together with --bootstrap-expect: the first node creates the cluster at once, and the others join it with --token',
+        'secure: cannot be combined with --bootstrap-expect: the first node creates ' +
+          'the cluster immediately, and the others join it with --token',
       ]);
     if (config.zeroconf) await refuseSecond(start);
   }
   // The others have no certificate yet.
   const isRunning = clusterId !== undefined && (!isOnlyVoter || start.peers.length > 0);
   const plain = isRunning ? 'sent' : 'refused';
-  keepRound(dataDir, plain);
-  return found({ ...start, plain }, folder);
+  const create = (): NodeSecurity => {
+    keepRound(dataDir, plain);
+    return found({ ...start, plain }, folder);
+  };
+  if (clusterId !== undefined || !config.zeroconf || dataDir === undefined || config.dataDir !== undefined)
+    return create();
+  // Workers that start at the same time do not see each other by mDNS.
+  return await decideAmongSiblings(dataDir, async (siblings) => {
+    await refuseBesideSecured(config, siblings);
+    return create();
+  });
+}
+
+/** A node with an id of its own may start afresh beside the directory of a stopped cluster. */
+async function refuseBesideSecured({ clusterName, nodeId }: NodeConfig, siblings: readonly string[]): Promise<void> {
+  for (const path of siblings.filter((one) => existsSync(new IdentityFolder(one).path))) {
+    if (nodeId !== undefined && (await runningProcess(path)) === undefined) continue;
+    throw new ConfigError([
+      `secure: the node in ${path} already has a secured cluster named ${clusterName}, and this option would create a second one. ` +
+        'Only the first node uses "secure": give other nodes and workers the option "token", from "funkctl token create". ' +
+        'If that node no longer exists, delete its directory',
+    ]);
+  }
 }
 
 /** A node that was away while a running cluster was secured learns from the others how far they are. */
@@ -169,9 +201,9 @@ export function ownCertificate(
 }
 
 async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<NodeSecurity> {
-  const { logger, now } = start;
+  const { logger, now, onReloadFailed } = start;
   try {
-    const certificates = await OwnCertificates.open(files, { logger, now });
+    const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed });
     const { identity } = certificates;
     identity.treatPlain(await roundOf(start, identity.material));
     const parts = {
@@ -189,23 +221,21 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
 }
 
 function tokenIn(given: string): string {
-  if (/^fnk\d/i.test(given)) return checkedToken(given);
-  let text: string;
-  try {
-    text = readFileSync(given, 'utf8');
-  } catch (cause) {
-    // What is no token may still be a secret: it is not repeated.
-    const { code = '' } = cause as NodeJS.ErrnoException;
-    throw new ConfigError([
-      `token: this is neither a token, which begins with "fnk1-", nor a file that can be read (${code})`,
-    ]);
-  }
-  return checkedToken(text.length > TOKEN_FILE_BYTES_MAX ? '' : text);
+  if (/^\s*fnk\d/i.test(given) && !existsSync(given)) return checkedToken(given);
+  const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
+  if (typeof text === 'string') return checkedToken(text);
+  const code = /^cannot be read: (\w+)/.exec(text.problem)?.[1];
+  // A value that names no file may be a secret, so it is not printed.
+  throw new ConfigError([
+    code === undefined
+      ? `token: ${given} ${text.problem}`
+      : `token: the value is neither a token (which starts with "fnk1-") nor a readable file (${code})`,
+  ]);
 }
 
 function checkedToken(text: string): string {
   const parts = parseToken(text);
-  if (typeof parts === 'string') throw new ConfigError([`token: it ${parts}`]);
+  if (typeof parts === 'string') throw new ConfigError([`token: the value ${parts}`]);
   return text.trim();
 }
 
@@ -218,28 +248,45 @@ function isByAuthorityOf(token: string, { material }: KeptIdentity): boolean {
 function refuseOther({ path }: IdentityFolder, { identity }: KeptIdentity, { nodeId }: SecurityStart): void {
   if (identity.kind !== 'node' || identity.nodeId !== nodeId)
     throw new ConfigError([
-      `${path} has the certificate of ${identity.kind === 'node' ? identity.nodeId : 'a user'}, and this node is ${nodeId}: ` +
-        `move ${path} away, and start the node with --token`,
+      `${path} contains the certificate of ${identity.kind === 'node' ? identity.nodeId : 'a user'}, ` +
+        `but this node is ${nodeId}: move ${path} away, and start the node with --token`,
     ]);
 }
 
 /** Machines without a battery for their clock begin in 1970, and get the time from the network later. Rejects with the reason of the signal. */
-async function untilBegun(certificate: string, { now, logger, signal }: SecurityStart): Promise<void> {
+async function untilBegun(
+  { path }: IdentityFolder,
+  { authority, material }: KeptIdentity,
+  { now, logger, signal }: SecurityStart,
+): Promise<void> {
+  // A voter can replace its own certificate, but not the CA.
+  const certificate = authority?.certificate ?? material.certificate;
   const startsAt = Date.parse(new X509Certificate(certificate).validFrom);
-  if (now() >= startsAt) return;
-  const text = `the clock of this machine says ${new Date(now()).toISOString()}, which is before the certificate of this node begins: the node waits until the clock is set`;
+  const clock = now();
+  if (clock >= startsAt) return;
+  const text =
+    `this machine's clock shows ${new Date(clock).toISOString()}, which is before this ` +
+    "node's certificate becomes valid: waiting until the clock is set";
   logger.log('warn', 'security', { text });
+  const remedy =
+    authority === undefined
+      ? `move ${path} away and start the node with a new --token`
+      : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in the security manual; the data is kept';
+  if (clock > CLOCK_UNSET_BEFORE)
+    logger.log('warn', 'security', {
+      text: `if the clock is correct, the certificate in ${path} was issued while a clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,
+    });
   while (now() < startsAt) await sleep(CLOCK_LOOK_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
 }
 
 /** Why a certificate of this node and cluster cannot be used any more. */
 function useProblem({ material, identity }: KeptIdentity, { config, now }: SecurityStart): string | undefined {
   const role = identity.kind === 'node' ? identity.role : 'non-member';
-  if (!mayBe(role, config.kind)) return `the certificate of this node is for a ${role}, and its role is ${config.kind}`;
+  if (!mayBe(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
   // By a voter for itself, whose clock was ahead.
-  if (now() < Date.parse(validFrom)) return `the certificate of this node begins on ${validFrom}`;
-  return now() < Date.parse(endsAt) ? undefined : `the certificate of this node has ended on ${endsAt}`;
+  if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}`;
+  return now() < Date.parse(endsAt) ? undefined : `this node's certificate expired on ${endsAt}`;
 }
 
 /** By its option this node would create a second cluster of the same name, which the first never joins. */
@@ -248,8 +295,9 @@ async function refuseSecond({ config, signal }: SecurityStart): Promise<void> {
   const [other] = await nodesInSight(config, { isThorough: false, signal });
   if (other === undefined) return;
   throw new ConfigError([
-    `secure: there is a cluster named ${config.clusterName} already, with a node at ${formatEndpoint(other)}. To join it, start this node with --token, ` +
-      'of "funkctl token create"; to create another one, give another --cluster-name',
+    `secure: a cluster named ${config.clusterName} already exists, with a node at ` +
+      `${formatEndpoint(other)}. To join it, start this node with a --token from "funkctl token ` +
+      'create"; to create a separate cluster, use a different --cluster-name',
   ]);
 }
 
@@ -293,8 +341,9 @@ async function rejoin(
   const { config, peers } = start;
   if (config.join.length > 0 || config.zeroconf || peers.length > 0) return await join(start, folder, token, kept);
   throw new ConfigError([
-    `token: it is for another cluster than ${folder.path}: leave it out, or give an empty --data-dir to join as a new node. ` +
-      'If the cluster has exchanged its authority while this node was away, name one of its nodes with --join',
+    `token: the token is for a different cluster than ${folder.path}: ` +
+      'omit it, or use an empty --data-dir to join as a new node. If the cluster rotated ' +
+      'its CA while this node was down, specify one of its nodes with --join',
   ]);
 }
 
@@ -318,21 +367,24 @@ async function join(
   const issued = await joinByToken({ ...start, token, subject });
   const { material, authority, nextAuthority, gossipKeys, clockAheadMs, plainConnections: plain } = issued;
   const identity = identityOf(material.certificate);
-  if (identity === undefined) throw new ConfigError(['token: the certificate of the cluster names nobody']);
+  if (identity === undefined)
+    throw new ConfigError(['token: the certificate issued by the cluster contains no identity']);
   warnOfClock(logger, clockAheadMs);
+  keepRound(start.dataDir, plain);
   folder?.create({ material, authority }, gossipKeys);
   if (nextAuthority !== undefined) folder?.keepNextAuthority(nextAuthority);
   if (folder === undefined) {
-    const text = 'this node keeps its certificate in memory alone: each start needs a token that has not ended';
+    const text = 'this node keeps its certificate only in memory: every start requires an unexpired token';
     logger.log('info', 'security', { text });
   }
-  keepRound(start.dataDir, plain);
   return secured({ ...start, plain }, folder, { identity, material, authority, nextAuthority }, gossipKeys);
 }
 
 function warnOfClock(logger: Logger, aheadMs: number): void {
   if (Math.abs(aheadMs) <= CLOCK_TOLERANCE_MS) return;
-  const text = `${clockText(aheadMs)} that of the cluster: set it, since certificates and tokens begin and end by clocks`;
+  const text =
+    `${clockText(aheadMs)} the cluster's clock: correct it, because the ` +
+    'validity of certificates and tokens depends on the time';
   logger.log('warn', 'security', { text });
 }
 

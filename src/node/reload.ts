@@ -73,7 +73,7 @@ function pickTags({ tags, shardWeight, leaderPriority }: NodeConfig): Partial<No
 
 async function readKeys({ loop, config }: ReloadParts, { changed, refused }: Findings): Promise<void> {
   if (config.keyringFile === undefined) return;
-  const keys = readGossipKeys({ encrypt: undefined, keyringFile: config.keyringFile });
+  const keys = readGossipKeys({ encrypt: undefined, keyringFile: config.keyringFile, isReload: true });
   if (typeof keys === 'string') {
     refused.push(`keyring-file: ${keys}`);
     return;

@@ -1,10 +1,11 @@
 /** Gives the user `root` the password that `funknode recover root-password` has left in the data directory. */
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Logins } from '../handle/access-control.ts';
 import { changeAuth, readAuth } from '../handle/auth-store.ts';
 import type { StoreAccess } from '../handle/store-access.ts';
 import { ROOT_PASSWORD_FILE } from '../io/offline/root-password.ts';
+import { removeDurably } from '../io/storage/durable-files.ts';
 import type { Logger } from '../model/ports/logger.ts';
 
 const ROOT = 'root';
@@ -23,7 +24,9 @@ export function takeRootPassword(dataDir: string, parts: Parts): () => void {
   const attempt = (): void => {
     take(join(dataDir, ROOT_PASSWORD_FILE), parts).catch((error: unknown) => {
       if (isStopped) return;
-      parts.logger.log('warn', 'security', { text: `root has not got its new password yet: ${String(error)}` });
+      parts.logger.log('warn', 'security', {
+        text: `the new root password has not been applied yet: ${String(error)}`,
+      });
       timer = setTimeout(attempt, RETRY_MS).unref();
     });
   };
@@ -42,6 +45,7 @@ async function take(path: string, { store, logins, logger }: Parts): Promise<voi
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash });
   else await changeAuth(store, { kind: 'setPassword', user: ROOT, passwordHash });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
-  await rm(path);
-  logger.log('warn', 'security', { text: 'the user root has the password of "funknode recover root-password"' });
+  // If the file came back after a power failure, it would undo later changes of the password.
+  await removeDurably(path);
+  logger.log('warn', 'security', { text: 'the user root now has the password from "funknode recover root-password"' });
 }

@@ -80,7 +80,11 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash: '' });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
   if (identity.plain !== 'refused') {
-    const text = `the credential of the user ${ROOT} is ${credential === undefined ? 'a certificate of yours' : `in ${credential}`}; nobody needs one yet. Restart each other node with --token, of "funkctl token create", and then run "funkctl secure"`;
+    const text =
+      `the credential of the user ${ROOT} is ` +
+      `${credential === undefined ? 'a certificate that you issue' : `in ${credential}`}; ` +
+      'credentials are not required yet. Restart every other node with a --token from "funkctl token ' +
+      'create", and then run "funkctl secure"';
     logger.log('info', 'security', { text });
   }
   return credential;
@@ -94,7 +98,7 @@ async function enforce({ security, store, logger }: SecuredCluster, credential: 
   folder?.finish();
   const who =
     credential === undefined
-      ? `who shows a certificate of your authority with the common name ${ROOT} may do everything`
+      ? `anyone who presents a certificate from your CA with the common name ${ROOT} has full access`
       : `the credential of its user ${ROOT} is in ${credential}`;
   logger.log('info', 'secured', { text: `the cluster is secured: ${who}`, ...(credential && { credential }) });
 }
@@ -124,7 +128,9 @@ function keep(credential: Credential, { security, logger }: SecuredCluster): str
     if (!(error instanceof CredentialFileError) || security.folder === undefined) throw error;
     const path = join(security.folder.path, `${ROOT}.json`);
     writeCredential(credential, path);
-    const text = `${error.message}: the credential is in ${path} instead; move it into ~/.config/funkctl of whoever manages the cluster`;
+    const text =
+      `${error.message}: the credential was written to ${path} instead; ` +
+      "move it to the cluster administrator's ~/.config/funkctl";
     logger.log('warn', 'security', { text });
     return path;
   }

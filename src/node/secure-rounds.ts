@@ -3,11 +3,12 @@
  * together: first all connect by TLS, and still accept other connections; once all do, those are refused. Each node tells by a gossip tag how far it is, and
  * follows when another one goes ahead.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RefusedError } from '../handle/handle-errors.ts';
 import type { NodeHandle } from '../handle/node-handle.ts';
 import type { Securing } from '../handle/securing.ts';
+import { makeDirectoryDurablySync, writeDurablySync } from '../io/storage/durable-files.ts';
 import type { CurrentIdentity } from '../io/tls/current-identity.ts';
 import type { PlainConnections } from '../io/tls/tls-identity.ts';
 import { nodeIdOf } from '../model/ids.ts';
@@ -66,7 +67,7 @@ export class SecureRounds implements Securing, Disposable {
 
   async finish(signal: AbortSignal): Promise<void> {
     const { notReady } = this;
-    if (notReady === undefined) throw new RefusedError('this cluster is secured already');
+    if (notReady === undefined) throw new RefusedError('this cluster is already secured');
     if (notReady.length > 0) throw new RefusedError(`not all nodes are ready: ${notReady.join('; ')}`);
     this.#isWanted = true;
     await new Promise<void>((resolve, reject) => {
@@ -113,7 +114,7 @@ export class SecureRounds implements Securing, Disposable {
       await node.handle.setTags(new Map([[TAG_PLAIN, round]]));
       if (round === 'refused') {
         clearTimeout(this.#teller);
-        const text = 'this node refuses connections without TLS, and everybody needs a credential';
+        const text = 'this node now rejects connections without TLS, and all clients need a credential';
         logger.log('info', 'security', { text });
       }
     } catch (error) {
@@ -126,7 +127,7 @@ export class SecureRounds implements Securing, Disposable {
   #tell(notReady: readonly string[]): void {
     const text =
       notReady.length === 0
-        ? 'all nodes have a certificate: "funkctl secure" makes them refuse everybody who has none'
+        ? 'all nodes have a certificate: run "funkctl secure" to make them reject clients without one'
         : `the cluster is not secured yet: ${notReady.join('; ')}`;
     if (text === this.#text) return;
     this.#text = text;
@@ -149,8 +150,8 @@ export function keptRound(dataDir: string | undefined): PlainConnections | undef
 /** A cluster that was created secured has no such file. */
 export function keepRound(dataDir: string | undefined, round: PlainConnections): void {
   if (dataDir === undefined || (round === 'refused' && keptRound(dataDir) === undefined)) return;
-  mkdirSync(dataDir, { recursive: true });
-  writeFileSync(join(dataDir, FILE), `${round}\n`, { flush: true });
+  makeDirectoryDurablySync(dataDir);
+  writeDurablySync(join(dataDir, FILE), `${round}\n`);
 }
 
 /** The one that is further. */
@@ -191,9 +192,9 @@ function needOf(member: MemberView, round: PlainConnections): readonly [string, 
 
 /** What is missing, and what to do. */
 const NEEDS = {
-  certificate: ['without a certificate', 'restart with --token, of "funkctl token create"'],
-  down: ['down, and without a certificate', 'start with --token, or remove: "funkctl node rm"'],
-  silent: ['not in sight', 'start with --token, or remove: "funkctl node rm"'],
-  agent: ['Serf agents', 'stop them until the cluster is secured, and give them its key for gossip then'],
+  certificate: ['without a certificate', 'restart with a --token from "funkctl token create"'],
+  down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],
+  silent: ['not reachable', 'start with --token, or remove with "funkctl node rm"'],
+  agent: ['Serf agents', 'stop them until the cluster is secured, then give them its gossip key'],
   late: ['about to use TLS', 'wait a moment'],
 } as const;

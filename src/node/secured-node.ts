@@ -15,11 +15,13 @@ import type { LocalNodeHandle } from './local-node-handle.ts';
 import { LocalStoreAccess } from './local-store-access.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { type NodeSecurity, openSecurity, type SecurityStart } from './open-security.ts';
+import { checkPeerCertificates } from './peer-certificates.ts';
 import { secureWhenLed } from './secure-cluster.ts';
 import { SecureRounds } from './secure-rounds.ts';
 
 const OPENS_NO_KEYS =
-  'the certificate of a non-member opens no keys: ask another node with the credential of a user, or start this one with --role non-voter --no-shards and a token for that';
+  "a non-member's certificate does not grant access to keys: connect to another node with a user " +
+  'credential, or start this node with --role non-voter --no-shards and a token for that role';
 
 export interface RunningParts {
   readonly handle: LocalNodeHandle;
@@ -33,16 +35,20 @@ export class SecuredNode implements Disposable {
   readonly #security: NodeSecurity;
   readonly #rounds: SecureRounds;
   readonly #logger: Logger;
+  readonly #isSilent: boolean;
   readonly #now: () => number;
   readonly #lifeMs: number | undefined;
   readonly #peers: readonly Endpoint[];
   #renewal: CertificateRenewal | undefined;
   #follower: AuthorityFollower | undefined;
   #endClockCheck: () => void = () => undefined;
+  #endPeerCheck: () => void = () => undefined;
   #foreign: ForeignClusters | undefined;
   #endSecuring: () => void = () => undefined;
 
-  private constructor(security: NodeSecurity, { logger, now, dataDir, peers, certificateLifeMs }: SecurityStart) {
+  private constructor(security: NodeSecurity, start: SecurityStart) {
+    const { logger, isSilent = false, now, dataDir, peers, certificateLifeMs } = start;
+    this.#isSilent = isSilent;
     this.#lifeMs = certificateLifeMs;
     this.#peers = peers;
     this.#security = security;
@@ -108,10 +114,17 @@ export class SecuredNode implements Disposable {
   run({ handle, loop, access, config }: RunningParts): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
     const { identity, isUnfinished, own, checksOf } = this.#security;
+    // A node that was removed while it was down never receives that entry, nor later changes of users.
+    let refusal: string | undefined;
+    const onRefused = (reason: string | undefined): void => {
+      refusal = reason;
+      follow();
+      if (reason !== undefined) loop.watches.end(reason);
+    };
     const follow = (): void => {
       // Others drop what it asks of them (`sender-rights.ts`), once they see its certificate. One of an authority of the user's own counts as a voter's.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
-      loop.keysRefusal = isLimited && identity.plain !== 'sent' ? OPENS_NO_KEYS : undefined;
+      loop.keysRefusal = isLimited && identity.plain !== 'sent' ? OPENS_NO_KEYS : refusal;
     };
     follow();
     identity.onChange(() => {
@@ -128,15 +141,15 @@ export class SecuredNode implements Disposable {
         }),
     });
     this.#endClockCheck = checkClock(parts);
-    this.#foreign = new ForeignClusters({ ...parts, identity });
+    this.#foreign = new ForeignClusters({ ...parts, identity, isSilent: this.#isSilent });
     // Another program renews certificates of the user's own.
     const store = new LocalStoreAccess(loop);
     if (own === undefined) {
       const renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
       this.#renewal = renewal;
       const more = { peers: this.#peers, gossipKeys: this.#gossipKeysOf(loop) };
-      this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store });
-    }
+      this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store, onRefused });
+    } else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
     if (isUnfinished || own !== undefined) this.#endSecuring = secureWhenLed({ ...parts, store });
   }
 
@@ -160,6 +173,7 @@ export class SecuredNode implements Disposable {
     this.#rounds[Symbol.dispose]();
     this.#follower?.[Symbol.dispose]();
     this.#endClockCheck();
+    this.#endPeerCheck();
     this.#renewal?.[Symbol.dispose]();
     this.#foreign?.[Symbol.dispose]();
     this.#endSecuring();

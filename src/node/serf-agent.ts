@@ -13,18 +13,22 @@ import type { NodeHandle } from '../handle/node-handle.ts';
 import { LogLines } from '../servers/serf-rpc/log-lines.ts';
 import type { RpcStats } from '../servers/serf-rpc/rpc-host.ts';
 import { createSerfRpcServer, type SerfRpcServer } from '../servers/serf-rpc/server.ts';
+import type { ContainedFailures } from '../model/contained-failures.ts';
+import type { AdmitConnection } from '../model/connection-budget.ts';
 
 export class SerfAgent {
   readonly #config: NodeConfig;
   readonly #lines: LogLines;
+  readonly #failures: () => ContainedFailures;
   #rpc: SerfRpcServer | undefined;
   #discover: SerfDiscover | undefined;
   #scripts: HandlerScripts | undefined;
   #events: AgentEvents | undefined;
   #unsubscribe: (() => void) | undefined;
 
-  /** `wall`: Unix milliseconds, for the log lines of `serf monitor`. */
-  constructor(config: NodeConfig, wall: () => number) {
+  /** `wall`: Unix milliseconds, for the log lines of `serf monitor`. `failures` is a function because its logger writes through this agent. */
+  constructor(config: NodeConfig, wall: () => number, failures: () => ContainedFailures) {
+    this.#failures = failures;
     this.#config = config;
     this.#lines = new LogLines(wall);
   }
@@ -44,11 +48,12 @@ export class SerfAgent {
     void this.#scripts?.close();
     this.#scripts = undefined;
     const events = specs.length > 0 ? this.#eventsOf(handle) : undefined;
-    if (events !== undefined) this.#scripts = new HandlerScripts({ handle, specs, logger, events });
+    const reportFailure = this.#failures().reporter('event_handler');
+    if (events !== undefined) this.#scripts = new HandlerScripts({ handle, specs, logger, events, reportFailure });
   }
 
   /** Rejects with RpcBindError. `leave` begins the graceful stop of the node. */
-  async listen(handle: NodeHandle, leave: () => void): Promise<void> {
+  async listen(handle: NodeHandle, leave: () => void, admit: AdmitConnection): Promise<void> {
     const { serfRpc } = this.#config;
     if (serfRpc === undefined) return;
     this.#rpc = await createSerfRpcServer({
@@ -58,8 +63,10 @@ export class SerfAgent {
       events: this.#eventsOf(handle),
       facts: { eventHandlers: this.#config.eventHandlers.map(({ text }) => text) },
       log: this.#lines,
+      reportFailure: this.#failures().reporter('serf_rpc'),
       resolve: resolveJoin,
       leave,
+      admit,
     });
   }
 
@@ -83,6 +90,7 @@ export class SerfAgent {
       isMember: (at) =>
         handle.view().members.some(({ status, address }) => status === 'alive' && sameEndpoint(address, at)),
       onWarning: (text) => logger.log('warn', 'serfDiscover', { text }),
+      reportFailure: this.#failures().reporter('discovery'),
     });
     await this.#discover.start();
   }
@@ -96,7 +104,7 @@ export class SerfAgent {
   /** Shared by all listeners, since coalescing happens before events are delivered. */
   #eventsOf(handle: NodeHandle): AgentEventSource {
     if (this.#events === undefined) {
-      const events = new AgentEvents(this.#config.coalescing);
+      const events = new AgentEvents(this.#config.coalescing, this.#failures().reporter('event_handler'));
       this.#events = events;
       this.#unsubscribe = handle.subscribe((event) => events.note(event));
     }

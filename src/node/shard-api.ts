@@ -7,8 +7,8 @@ import type { NodeHandle } from '../handle/node-handle.ts';
 
 export interface ShardNumbering {
   /**
-   * The number of shards of the numbering. While the number of shards changes there are two numberings, and shards of both have owners; the default
-   * is the older one, until the change is done.
+   * Selects a numbering by its number of shards. While the number of shards is being changed there are two numberings,
+   * and the shards of both have owners. Default: the older numbering, until the change is done.
    */
   readonly shardCount?: number;
 }

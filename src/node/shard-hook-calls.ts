@@ -2,6 +2,8 @@
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
+import { timersOf } from '../handle/timers-of.ts';
+import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { type AcquireCall, type AcquiredShard, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';
 
@@ -16,6 +18,7 @@ export interface HookFunctions {
 
 /** Takes the results of the hooks. */
 export interface HookResults {
+  readonly timers?: Timers | undefined;
   released(version: number, states: readonly ShardState[]): void;
   acquired(shards: readonly ShardId[], epoch: LogIndex): void;
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined;
@@ -42,7 +45,7 @@ export class ShardHookCalls {
   readonly #logger: Logger;
   readonly #releases: Set<Release> = new Set();
   readonly #acquisitions: Set<Acquisition> = new Set();
-  readonly #retries: Set<NodeJS.Timeout> = new Set();
+  readonly #retries: Set<Timer> = new Set();
 
   constructor(hooks: HookFunctions, node: HookResults, logger: Logger) {
     this.#hooks = hooks;
@@ -62,7 +65,7 @@ export class ShardHookCalls {
     const over = new HookOverError('stopped');
     for (const { controller } of [...this.#releases, ...this.#acquisitions]) controller.abort(over);
     this.#acquisitions.clear();
-    for (const retry of this.#retries) clearTimeout(retry);
+    for (const retry of this.#retries) retry.cancel();
     this.#retries.clear();
   }
 
@@ -123,10 +126,10 @@ export class ShardHookCalls {
       (error: unknown) => {
         if (!this.#acquisitions.has(acquisition)) return;
         this.#logger.log('error', 'acquire', { text: String(error), epoch, shards: acquisition.shards.size });
-        const retry = setTimeout(() => {
+        const retry = timersOf(this.#node).after(retryMs, () => {
           this.#retries.delete(retry);
           this.#callAcquire(acquisition, Math.min(2 * retryMs, RETRY_MS_MAX));
-        }, retryMs);
+        });
         this.#retries.add(retry);
       },
     );

@@ -50,13 +50,18 @@ class HandedStates {
 
   put(shard: ShardId, bytes: Uint8Array): void {
     checkCall({ shard: wholeNumber(), state: bytesArgument }, shard, bytes);
-    if (!this.#shards.has(shard)) throw new HandOverRefusedError(`shard ${shard} is not of this release`);
+    if (!this.#shards.has(shard)) throw new HandOverRefusedError(`shard ${shard} is not part of this release`);
     if (bytes.length > SHARD_STATE_BYTES_MAX)
-      throw new HandOverRefusedError(`${bytes.length} bytes for shard ${shard}: at most ${SHARD_STATE_BYTES_MAX}`);
+      throw new HandOverRefusedError(
+        `the state of shard ${shard} is ${bytes.length} bytes, but the limit is ${SHARD_STATE_BYTES_MAX}`,
+      );
     const size = this.#size - (this.#states.get(shard)?.length ?? 0) + bytes.length;
     if (size > HANDED_OVER_BYTES_MAX)
-      throw new HandOverRefusedError(`${size} bytes in one release: at most ${HANDED_OVER_BYTES_MAX}`);
-    this.#states.set(shard, bytes);
+      throw new HandOverRefusedError(
+        `the state in one release is ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
+      );
+    // Copied: the application may reuse one buffer for all shards.
+    this.#states.set(shard, new Uint8Array(bytes));
     this.#size = size;
   }
 

@@ -4,6 +4,7 @@ import type { WatchId, WatchOutput } from '../core/kv/messages.ts';
 import type { StoreWatch } from '../handle/store-access.ts';
 import type { Revision } from '../model/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { ReportFailure } from '../model/contained-failures.ts';
 
 /** What the watches need of the loop. */
 export interface WatchHost {
@@ -22,6 +23,7 @@ interface OpenWatch {
 
 export class StoreWatches {
   readonly #host: WatchHost;
+  readonly #reportFailure: ReportFailure | undefined;
   readonly #open: Map<WatchId, OpenWatch> = new Map();
   #lastId: WatchId = 0;
   /** What the next turn takes together; undefined when there is nothing yet. */
@@ -29,7 +31,9 @@ export class StoreWatches {
   /** The core may be ahead of what the listeners were given. */
   #isInTurn = false;
 
-  constructor(host: WatchHost) {
+  /** Without `reportFailure`, as in simulations, an error of a listener propagates. */
+  constructor(host: WatchHost, reportFailure?: ReportFailure) {
+    this.#reportFailure = reportFailure;
     this.#host = host;
   }
 
@@ -81,8 +85,21 @@ export class StoreWatches {
         if (watch === undefined) continue;
         if (outcome.kind === 'events') watch.given = outcome.revision;
         else this.#open.delete(id);
-        watch.listener(outcome);
+        this.#notify(id, watch, outcome);
       }
+    }
+  }
+
+  /** A watch whose listener throws has missed events, so it ends. */
+  #notify(id: WatchId, watch: OpenWatch, outcome: WatchOutcome): void {
+    try {
+      watch.listener(outcome);
+    } catch (error) {
+      if (this.#reportFailure === undefined) throw error;
+      this.#reportFailure(error, 'delivering the events of a watch');
+      if (!this.#open.delete(id)) return;
+      this.#change({ kind: 'close', watch: id });
+      this.#notify(id, watch, { kind: 'ended', reason: 'internal error' });
     }
   }
 

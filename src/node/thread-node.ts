@@ -1,7 +1,5 @@
 /** Runs a node in a worker thread: starts and ends the thread, and dispatches its messages. `node-worker.ts` is the other end. */
-import { extname } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel, type Worker } from 'node:worker_threads';
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
@@ -22,10 +20,16 @@ import {
   threadWords,
 } from './thread/thread-messages.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
+import { runtimeName } from '../io/runtime.ts';
+import { SystemClock } from '../io/system-clock.ts';
+import { ThreadClock } from './thread/thread-clock.ts';
+import { startWorker } from '../io/start-worker.ts';
+import { type WorkerSource, workerSource } from '../io/worker-source.ts';
 import { ThreadNodeHandle } from './thread/thread-node-handle.ts';
 import { ThreadEventReader } from './thread/thread-event-queue.ts';
 import { SyncCalls } from './thread/sync-calls.ts';
 import type { NodeThreadData } from './node-worker.ts';
+import { EXIT_FAILED } from '../model/exit-codes.ts';
 
 /** Errors that keep their class on the way between threads: those that `index.ts` exports. */
 const KNOWN_ERRORS: readonly ErrorClass[] = [
@@ -42,11 +46,13 @@ const STOP_MS = 60_000;
 export class ThreadNode implements NodeRunner {
   readonly #config: NodeConfig;
   readonly #hooks: NodeRunnerHooks;
-  readonly #body: URL;
+  readonly #body: WorkerSource;
   readonly #memory: ThreadMemory = { ownership: ownershipMemory(), words: threadWords() };
   readonly #reader: ThreadEventReader = new ThreadEventReader(this.#memory.words, () => this.#post({ kind: 'more' }));
   readonly #hookCalls: Map<number, AbortController> = new Map();
   readonly #loggers: Map<string, Logger> = new Map();
+  readonly #clock: SystemClock = new SystemClock();
+  #openedAtMs = 0;
   #worker: Worker | undefined;
   #syncCalls: SyncCalls | undefined;
   #handle: ThreadNodeHandle | undefined;
@@ -62,7 +68,7 @@ export class ThreadNode implements NodeRunner {
   });
 
   /** `body`: the module that the thread runs. */
-  constructor(config: NodeConfig, hooks: NodeRunnerHooks, body: URL = nodeWorker()) {
+  constructor(config: NodeConfig, hooks: NodeRunnerHooks, body: WorkerSource = workerSource('node')) {
     this.#config = config;
     this.#hooks = hooks;
     this.#body = body;
@@ -95,9 +101,9 @@ export class ThreadNode implements NodeRunner {
     this.#post({ kind: 'heartbeat' });
   }
 
-  async reload(config: NodeConfig): Promise<ReloadReport> {
+  async reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
     if (this.#handle === undefined) throw new NotRunningError('the node has not been started');
-    return await this.#handle.reload(config);
+    return await this.#handle.reload(config, problems);
   }
 
   async #start(): Promise<void> {
@@ -114,6 +120,7 @@ export class ThreadNode implements NodeRunner {
   }
 
   #open(): void {
+    this.#openedAtMs = this.#clock.monotonic();
     const questions = new MessageChannel();
     const memory = this.#memory;
     const data: NodeThreadData = {
@@ -125,15 +132,13 @@ export class ThreadNode implements NodeRunner {
       memory,
       questions: questions.port2,
     };
-    const url = this.#body;
     let worker: Worker;
     try {
-      // Flags of the embedding program, such as --input-type, can keep the worker from starting.
-      worker = new Worker(url, { workerData: data, transferList: [questions.port2], name: 'funknode', execArgv: [] });
+      worker = startWorker(this.#body, { workerData: data, transferList: [questions.port2], name: 'funknode' });
     } catch (cause) {
       questions.port1.close();
       this.#onGone();
-      throw unclonable(this.#config) ?? threadError(url, cause);
+      throw unclonable(this.#config) ?? threadError(this.#body, cause);
     }
     this.#worker = worker;
     this.#syncCalls = new SyncCalls(questions.port1, memory.words);
@@ -141,9 +146,9 @@ export class ThreadNode implements NodeRunner {
       this.#onNotice(notice);
       this.#reader.taken(notice);
     });
-    worker.on('error', (cause) => this.#break(threadError(url, cause)));
+    worker.on('error', (cause) => this.#break(threadError(this.#body, cause)));
     worker.on('exit', (code) => {
-      this.#break(threadError(url, `it ended with ${code}`));
+      this.#break(threadError(this.#body, `it exited with code ${code}`));
       this.#syncCalls?.close();
       this.#onGone();
     });
@@ -214,8 +219,14 @@ export class ThreadNode implements NodeRunner {
   }
 
   #run(notice: Extract<FromThread, { kind: 'running' }>): void {
+    const sample = { beforeMs: this.#openedAtMs, nodeMs: notice.nowMs, afterMs: this.#clock.monotonic() };
+    const readNodeClock = (): number | undefined => {
+      const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'clock' });
+      return answer?.kind === 'clock' ? answer.nowMs : undefined;
+    };
     const link = {
       memory: this.#memory,
+      clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
       post: (message: ToThread): void => this.#post(message),
       read: (question: Question) => this.#syncCalls?.ask(question),
     };
@@ -265,7 +276,7 @@ export class ThreadNode implements NodeRunner {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#started?.reject(error);
-    const event = { kind: 'stopped', reason: error.message, exitCode: error.exitCode } as const;
+    const event = { kind: 'stopped', reason: error.message, exitCode: EXIT_FAILED } as const;
     this.#hooks.onEvent(event);
     this.#handle?.deliver(Number.MAX_SAFE_INTEGER, event);
     this.#handle?.end(undefined);
@@ -277,18 +288,10 @@ export class ThreadNode implements NodeRunner {
   }
 }
 
-/** Compiled, this file and the worker's end in `.js`; run as source, in `.ts`. */
-function nodeWorker(): URL {
-  return new URL(`./node-worker${extname(fileURLToPath(import.meta.url))}`, import.meta.url);
-}
-
-function threadError(url: URL, cause: unknown): NodeThreadError {
-  const { code, message } = cause instanceof Error ? (cause as NodeJS.ErrnoException) : { code: '', message: cause };
-  const advice =
-    code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND'
-      ? `. The program seems to be bundled: leave the package funknode out of the bundle, or set thread to 'caller'`
-      : '';
-  return new NodeThreadError(`the thread of the node (${url.href}) failed: ${String(message)}${advice}`, { cause });
+function threadError(source: WorkerSource, cause: unknown): NodeThreadError {
+  const message = cause instanceof Error ? cause.message : String(cause);
+  const place = 'file' in source ? String(source.file) : 'bundled';
+  return new NodeThreadError(`the node's thread (${place}) failed: ${message}`, { cause });
 }
 
 /** Names the settings that cannot go to another thread. */
@@ -305,7 +308,7 @@ function unclonable(config: NodeConfig): ConfigError | undefined {
   if (names.length === 0) return undefined;
   return new ConfigError(
     names.map(
-      (name) => `${name}: a value that is no plain data cannot go to the node's thread; thread 'caller' takes it`,
+      (name) => `${name}: only plain data can be passed to the node's thread; use thread 'caller' for other values`,
     ),
   );
 }

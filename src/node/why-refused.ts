@@ -33,7 +33,10 @@ function isUnknown([own, ...others]: readonly string[], { authorities }: TlsMate
 }
 
 function exchangedText(at: Endpoint): string {
-  return `the cluster has exchanged its certificate authority while this node was away, so ${formatEndpoint(at)} and the others refuse it: start it once with --token, of "funkctl token create"; its data stays`;
+  return (
+    `the cluster rotated its CA while this node was down, so ${formatEndpoint(at)} and the other nodes ` +
+    'reject its certificate: start it once with a --token from "funkctl token create"; its data is kept'
+  );
 }
 
 async function refusalAt(at: Endpoint, credentials: TlsMaterial, signal: AbortSignal): Promise<string | undefined> {
@@ -44,7 +47,7 @@ async function refusalAt(at: Endpoint, credentials: TlsMaterial, signal: AbortSi
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof CallRefusedError && error.reason === UNKNOWN_CALLER)
-      return `${formatEndpoint(at)} refuses this node: ${error.message}`;
+      return `${formatEndpoint(at)} rejected this node: ${error.message}`;
   }
   return undefined;
 }

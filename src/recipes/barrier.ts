@@ -2,27 +2,44 @@
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
+import { LostError } from './errors.ts';
 import { joinLine } from './line.ts';
 import { putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
-/** Resolves when `count` have come. It stays open. */
+/** Resolves when `count` have come. It stays open. A process that loses its lease while it waits comes again. */
 export async function barrier(context: Context, name: string, count: number, options?: WaitOptions): Promise<void> {
   const waiting = new Waiting(context, options);
+  for (;;) {
+    try {
+      return await arrive(context, { name, count }, waiting);
+    } catch (error) {
+      if (!(error instanceof LostError) || context.closed.aborted || error === options?.signal?.reason) throw error;
+    }
+  }
+}
+
+async function arrive(
+  context: Context,
+  { name, count }: { readonly name: string; readonly count: number },
+  waiting: Waiting,
+): Promise<void> {
   const room = context.room('barrier', name);
   const open = `${room}open`;
   const { store } = context;
   const joined = await joinLine(context, { name, room: `${room}here/`, value: context.me });
   await using here = joined.hold;
   for (;;) {
-    if ((await store.read(reading(open))).kvs.length > 0) return;
-    const { kvs, revision } = await store.read(reading({ prefix: `${room}here/` }, { keysOnly: true }));
+    // The wait starts at this revision: before the next read, another process may open the barrier and leave.
+    const { kvs: opened, revision } = await store.read(reading(open));
+    if (opened.length > 0) return;
+    const { kvs } = await store.read(reading({ prefix: `${room}here/` }, { keysOnly: true }));
     if (kvs.length >= count) {
       await context.write([], [putting(open, EMPTY_BYTES)]);
       return;
     }
     const range = reading({ prefix: room });
     if (!(await waiting.event({ ...range, after: revision, without: 'delete' }, here.signal)))
-      throw new TimedOutError(`barrier ${name}: ${kvs.length} of ${count} were there in time`);
+      throw new TimedOutError(`barrier ${name}: only ${kvs.length} of ${count} participants arrived in time`);
   }
 }

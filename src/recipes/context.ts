@@ -2,20 +2,36 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
+import { timersOf } from '../handle/timers-of.ts';
+import type { LocalProcesses } from '../io/platform/local-processes.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
+import type { ScheduleParts } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
-import type { Store } from './store.ts';
+import { reading, type Store } from './store.ts';
 
 /** Largest range of `randomInt`. */
 const LEASE_IDS = 2 ** 48 - 1;
 
+/** `close` waits at most this long for the store to record the outcome of scheduled runs. */
+const CLOSE_WAIT_MS = 500;
+
 export interface ContextParts {
   readonly store: Store;
   readonly clocks: Clocks;
+  /** Default: those of the process. */
+  readonly timers?: Timers | undefined;
+  /** Only with an embedded node. */
+  readonly processes?: LocalProcesses | undefined;
   readonly namespace: string;
   readonly ttlSeconds: number;
 }
+
+/** The key under which a node of `funknode/testing` has an {@link OpenContext}. Such a node has no client endpoint to connect to. */
+export const OPEN_CONTEXT: unique symbol = Symbol('openContext');
+
+export type OpenContext = (options: Pick<ContextParts, 'namespace' | 'ttlSeconds'>) => Context;
 
 export class Context {
   readonly store: Store;
@@ -23,6 +39,9 @@ export class Context {
   readonly me: string = `${hostname()}:${process.pid}`;
   readonly #parts: ContextParts;
   readonly #closed: AbortController = manyListeners(new AbortController());
+  /** Work that `close` waits for. */
+  readonly #unfinished: Set<Promise<unknown>> = new Set();
+  #isDisconnected = false;
   #session: Session | undefined;
   #opening: Promise<Session> | undefined;
 
@@ -36,12 +55,30 @@ export class Context {
     return this.#closed.signal;
   }
 
+  /** `close` has finished. */
+  get isDisconnected(): boolean {
+    return this.#isDisconnected;
+  }
+
   get ttlMs(): number {
     return this.#parts.ttlSeconds * 1_000;
   }
 
   get clocks(): Clocks {
     return this.#parts.clocks;
+  }
+
+  get processes(): LocalProcesses | undefined {
+    return this.#parts.processes;
+  }
+
+  get timers(): Timers {
+    return timersOf(this.#parts);
+  }
+
+  /** Returns what a new schedule runs with. A test cluster overrides this, so that a test can trigger the schedule. */
+  prepareSchedule(parts: ScheduleParts, _timezone: string | undefined): [Context, ScheduleParts] {
+    return [this, parts];
   }
 
   /** The key in the store of a key of the application. */
@@ -77,22 +114,58 @@ export class Context {
     }
   }
 
-  async close(): Promise<void> {
+  /** Whether a lease belongs to the living session of another coordination that has written something. */
+  async isOtherSessionAlive(lease: LeaseId): Promise<boolean> {
+    if (lease === this.#session?.lease) return false;
+    const lanes = reading({ prefix: `${this.#lanes}${lease}-` }, { keysOnly: true, limit: 1 });
+    return (await this.store.read(lanes)).kvs.length > 0;
+  }
+
+  /** A lease that nobody renews: a key that is attached to it disappears after that time. */
+  async grantTimer(ms: number): Promise<LeaseId> {
+    const lease = newLeaseId();
+    await this.store.grant(lease, Math.ceil(ms / 1_000));
+    return lease;
+  }
+
+  /** Makes `close` wait a short time for `work`, before it revokes the lease and disconnects. */
+  async delayClose(work: Promise<void>): Promise<void> {
+    this.#unfinished.add(work);
+    await work.finally(() => this.#unfinished.delete(work));
+  }
+
+  async close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
     if (this.closed.aborted) return;
     this.#closed.abort(new CoordinationClosedError('the coordination was closed'));
     // When it cannot be opened, there is nothing to close; its caller hears why.
     await this.#opening?.catch(() => undefined);
-    await this.#session?.close();
+    await this.#session?.close(() => this.#awaitUnfinished(waitMs));
+    this.#isDisconnected = true;
     this.store.close();
   }
 
+  async #awaitUnfinished(limitMs: number): Promise<void> {
+    if (limitMs === 0 || this.#unfinished.size === 0) return;
+    await new Promise<void>((resolve) => {
+      const timer = this.timers.after(limitMs, resolve);
+      void Promise.allSettled(this.#unfinished).then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
+  get #lanes(): string {
+    return this.key('.writes/');
+  }
+
   async #open(): Promise<Session> {
-    const { store, clocks, ttlSeconds } = this.#parts;
-    const lease: LeaseId = String(randomInt(1, LEASE_IDS));
-    this.#session = await Session.open(
-      { store, clocks, lease, lanes: `${this.#parts.namespace}/.writes/` },
-      ttlSeconds,
-    );
+    const { store, clocks, timers, ttlSeconds } = this.#parts;
+    this.#session = await Session.open({ store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes }, ttlSeconds);
     return this.#session;
   }
+}
+
+function newLeaseId(): LeaseId {
+  return String(randomInt(1, LEASE_IDS));
 }

@@ -16,11 +16,13 @@ import {
   wholeNumber,
   yesOrNo,
 } from '../base/arguments.ts';
+import { CREDENTIALS } from '../client/client-arguments.ts';
+import type { ClusterCredentials } from '../client/client-options.ts';
 import { checkArguments } from '../handle/checked-methods.ts';
 import type { KvBytes } from '../handle/kv-arguments.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { barrier } from './barrier.ts';
-import { Context } from './context.ts';
+import { Context, OPEN_CONTEXT, type OpenContext } from './context.ts';
 import { Counter } from './counter.ts';
 import type { CronTimes } from './cron.ts';
 import { type Leader, lead, leaders, type LeadOptions } from './election.ts';
@@ -33,21 +35,30 @@ import { lock } from './lock.ts';
 import { Mirror } from './mirror.ts';
 import { nodeCron, type RunCoordinator } from './node-cron.ts';
 import { once, type OnceJob, type OnceResult } from './once.ts';
-import { Queue } from './queue.ts';
+import { Queue, type QueueOptions } from './queue.ts';
 import { readLock, writeLock } from './read-write-lock.ts';
+import { RETRY_CHECKS } from './retry-policy.ts';
 import { Schedule, type ScheduledJob, type ScheduleOptions } from './schedule.ts';
 import { semaphore } from './semaphore.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './singleton.ts';
-import { addressOf, SOURCE, type StoreSource } from './source.ts';
+import { processesBeside, resolveSource, SOURCE, type StoreSource } from './source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 
 export interface CoordinationOptions {
-  /** Begins the keys in the store. Processes with the same one coordinate with each other. */
+  /** The prefix of all keys in the store. Processes that use the same namespace coordinate with each other. */
   readonly namespace: string;
-  /** How long others wait when this process dies, in milliseconds, rounded up to whole seconds. 10,000 unless given; the store may raise it. */
+  /**
+   * How long others wait for this process's locks after it dies, in milliseconds, from 1 second to 24 hours. It is
+   * rounded up to whole seconds, and the store may raise it. Default: 10,000.
+   */
   readonly ttlMs?: number;
+  /**
+   * The credentials for a remote secured cluster, as `readCredential` from `funknode/client` returns them. Default:
+   * none.
+   */
+  readonly credentials?: ClusterCredentials;
 }
 
 const TTL_MS = 10_000;
@@ -94,7 +105,7 @@ export class Coordination implements AsyncDisposable {
         singleton: { name: text, service: callback, options: onError },
         schedule: {
           ...{ name: text, times, job: callback },
-          options: optional(fields({ catchUp: optional(yesOrNo), onError: optional(callback) })),
+          options: optional(fields({ ...RETRY_CHECKS, catchUp: optional(yesOrNo), timezone: optional(text) })),
         },
         track: { service: text, options: FOLLOW_OPTIONS },
         health: {
@@ -102,7 +113,7 @@ export class Coordination implements AsyncDisposable {
         },
         observe: { prefix: text, options: FOLLOW_OPTIONS },
         counter: { name: text },
-        queue: { name: text },
+        queue: { name: text, options: optional(fields(RETRY_CHECKS)) },
       },
     });
   }
@@ -154,9 +165,9 @@ export class Coordination implements AsyncDisposable {
     return once(this.#context, name, job, options);
   }
 
-  /** Runs the job at each of these times in one of the processes that call this. Cron expressions are in UTC. */
+  /** Runs the job at each of these times in one of the processes that call this. Cron expressions are in UTC unless `timezone` is given. */
   schedule(name: string, times: string | CronTimes, job: ScheduledJob, options?: ScheduleOptions): Schedule {
-    return new Schedule(this.#context, { name, times, job }, options);
+    return new Schedule(...this.#context.prepareSchedule({ name, times, job }, options?.timezone), options);
   }
 
   /** For `setRunCoordinator` of the package node-cron. */
@@ -203,8 +214,8 @@ export class Coordination implements AsyncDisposable {
     return new Counter(this.#context, name);
   }
 
-  queue(name: string): Queue {
-    return new Queue(this.#context, name);
+  queue(name: string, options?: QueueOptions): Queue {
+    return new Queue(this.#context, name, options);
   }
 
   /** Resolves when `count` processes have called this. */
@@ -234,11 +245,23 @@ export class Coordination implements AsyncDisposable {
  */
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));
-  checkCall({ source: SOURCE, options: fields({ namespace: text, ttlMs: ttl }) }, source, options);
+  checkCall(
+    { source: SOURCE, options: fields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS) }) },
+    source,
+    options,
+  );
   const { namespace, ttlMs = TTL_MS } = options;
   if (namespace === '') throw new InvalidArgumentError('options.namespace must not be empty');
-  const store = new EtcdStore(addressOf(source));
+  const find = resolveSource(source, options.credentials);
+  const settings = { namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) };
+  const inTestCluster = (source as { readonly [OPEN_CONTEXT]?: OpenContext })[OPEN_CONTEXT]?.(settings);
   return new Coordination(
-    new Context({ store, clocks: new SystemClock(), namespace, ttlSeconds: Math.ceil(ttlMs / 1_000) }),
+    inTestCluster ??
+      new Context({
+        store: new EtcdStore(find),
+        clocks: new SystemClock(),
+        processes: processesBeside(source),
+        ...settings,
+      }),
   );
 }

@@ -1,4 +1,5 @@
-/** Times of a cron expression, in UTC. */
+/** The times of a cron expression. The package croner computes them; this file fixes the dialect and rejects misleading expressions. */
+import { Cron } from 'croner';
 import { InvalidArgumentError } from '../base/arguments.ts';
 
 /** A source of times; `Cron` of the package croner is one. */
@@ -9,101 +10,101 @@ export interface CronTimes {
 
 interface Field {
   readonly name: string;
+  /** The property `field` of croner's errors. */
+  readonly id: string;
   readonly min: number;
   readonly max: number;
-  /** Names of the values from `min` on. */
-  readonly names?: readonly string[];
+  /** The number of different values. */
+  readonly size: number;
 }
 
-const SECOND: Field = { name: 'second', min: 0, max: 59 };
 const FIELDS: readonly Field[] = [
-  { name: 'minute', min: 0, max: 59 },
-  { name: 'hour', min: 0, max: 23 },
-  { name: 'day of the month', min: 1, max: 31 },
-  {
-    ...{ name: 'month', min: 1, max: 12 },
-    names: ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'],
-  },
+  { name: 'second', id: 'second', min: 0, max: 59, size: 60 },
+  { name: 'minute', id: 'minute', min: 0, max: 59, size: 60 },
+  { name: 'hour', id: 'hour', min: 0, max: 23, size: 24 },
+  { name: 'day of the month', id: 'day', min: 1, max: 31, size: 31 },
+  { name: 'month', id: 'month', min: 1, max: 12, size: 12 },
   // 0 and 7 are Sunday.
-  { name: 'weekday', min: 0, max: 7, names: ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'] },
+  { name: 'weekday', id: 'dayOfWeek', min: 0, max: 7, size: 7 },
 ];
-/** The 29th of February can be eight years away. */
-const YEARS_MAX = 9;
+
+const NICKNAMES: ReadonlyMap<string, string> = new Map([
+  ['@yearly', '0 0 1 1 *'],
+  ['@annually', '0 0 1 1 *'],
+  ['@monthly', '0 0 1 * *'],
+  ['@weekly', '0 0 * * 0'],
+  ['@daily', '0 0 * * *'],
+  ['@midnight', '0 0 * * *'],
+  ['@hourly', '0 * * * *'],
+]);
 
 export class CronExpression implements CronTimes {
-  readonly #seconds: ReadonlySet<number>;
-  readonly #minutes: ReadonlySet<number>;
-  readonly #hours: ReadonlySet<number>;
-  readonly #days: ReadonlySet<number>;
-  readonly #months: ReadonlySet<number>;
-  readonly #weekdays: ReadonlySet<number>;
-  /** As in cron: when days of the month and weekdays are both given, either is enough. */
-  readonly #isEitherDay: boolean;
+  readonly #cron: Cron;
 
-  /** Five fields from the minute on, or six from the second on. Throws an InvalidArgumentError that names the wrong field. */
-  constructor(text: string) {
-    const parts = text.trim().split(/\s+/);
-    if (parts.length !== 5 && parts.length !== 6)
-      throw new InvalidArgumentError(`"${text}" is no cron expression: it has ${parts.length} fields, not 5 or 6`);
-    const withSeconds = parts.length === 6 ? parts : ['0', ...parts];
-    const sets = [SECOND, ...FIELDS].map((field, at) => valuesOf(withSeconds[at] as string, field));
-    const [seconds, minutes, hours, days, months, weekdays] = sets as [
-      ...[Set<number>, Set<number>, Set<number>, Set<number>, Set<number>, Set<number>],
-    ];
-    if (weekdays.has(7)) weekdays.add(0);
-    this.#seconds = seconds;
-    this.#minutes = minutes;
-    this.#hours = hours;
-    this.#days = days;
-    this.#months = months;
-    this.#weekdays = weekdays;
-    this.#isEitherDay = !withSeconds[3]?.startsWith('*') && !withSeconds[5]?.startsWith('*');
+  /** Five fields from the minute on, six from the second on, or a nickname. Throws an InvalidArgumentError that names the cause. */
+  constructor(text: string, timezone?: string) {
+    const invalid = (why: string): InvalidArgumentError =>
+      new InvalidArgumentError(`invalid cron expression ${JSON.stringify(text)}: ${why}`);
+    const fields = splitFields(text, invalid);
+    if (timezone !== undefined) checkTimezone(timezone);
+    try {
+      this.#cron = new Cron(fields.map((field, at) => closeRanges(field, FIELDS[at] as Field)).join(' '), {
+        ...(timezone === undefined ? { utcOffset: 0 } : { timezone }),
+        // As in Vixie cron: either day field is enough, unless one of them starts with a wildcard.
+        domAndDow: [fields[3], fields[5]].some((field = '') => /^[*?]/.test(field)),
+        // Also as in Vixie cron: `30 2,14 * * *` is neither skipped nor repeated when daylight saving time changes.
+        fixedTimeRule: 'no-wildcard',
+      });
+    } catch (error) {
+      const { field: id, message } = error as Error & { readonly field?: string };
+      const at = FIELDS.findIndex((field) => field.id === id);
+      const field = FIELDS[at];
+      throw invalid(field === undefined ? message : describeInvalid(fields[at] as string, field));
+    }
+    if (this.nextRun(new Date(0)) === null) throw invalid('it matches no date, so the job would never run');
   }
 
   nextRun(after: Date): Date | null {
-    let at = new Date(Math.floor(after.getTime() / 1_000) * 1_000 + 1_000);
-    const lastYear = at.getUTCFullYear() + YEARS_MAX;
-    while (at.getUTCFullYear() <= lastYear) {
-      const [year, month, day] = [at.getUTCFullYear(), at.getUTCMonth(), at.getUTCDate()];
-      const [hour, minute] = [at.getUTCHours(), at.getUTCMinutes()];
-      if (!this.#months.has(month + 1)) at = new Date(Date.UTC(year, month + 1));
-      else if (!this.#isDay(at)) at = new Date(Date.UTC(year, month, day + 1));
-      else if (!this.#hours.has(hour)) at = new Date(Date.UTC(year, month, day, hour + 1));
-      else if (!this.#minutes.has(minute)) at = new Date(Date.UTC(year, month, day, hour, minute + 1));
-      else if (!this.#seconds.has(at.getUTCSeconds())) at = new Date(at.getTime() + 1_000);
-      else return at;
-    }
-    return null;
-  }
-
-  #isDay(at: Date): boolean {
-    const isDay = this.#days.has(at.getUTCDate());
-    const isWeekday = this.#weekdays.has(at.getUTCDay());
-    return this.#isEitherDay ? isDay || isWeekday : isDay && isWeekday;
+    return this.#cron.nextRun(after);
   }
 }
 
-/** `*`, `5`, `1-5`, `mon-fri`, any of them with `/step`, and lists of these. */
-function valuesOf(text: string, field: Field): Set<number> {
-  const values = new Set<number>();
-  for (const part of text.split(',')) {
-    const [, range = '', step] = /^([^/]+)(?:\/(\d+))?$/.exec(part) ?? [];
-    const [first = '', last, third] = range.split('-');
-    const from = range === '*' ? field.min : valueOf(first, field);
-    // `5/10` means from 5 on, as in most crons.
-    const to = last !== undefined ? valueOf(last, field) : range === '*' || step !== undefined ? field.max : from;
-    const by = Number(step ?? 1);
-    if (!(from <= to && by > 0 && third === undefined))
-      throw new InvalidArgumentError(`"${part}" is no ${field.name} of a cron expression (${field.min}-${field.max})`);
-    for (let value = from; value <= to; value += by) values.add(value);
+/** Returns six fields. */
+function splitFields(text: string, invalid: (why: string) => Error): string[] {
+  const trimmed = text.trim();
+  const given = (NICKNAMES.get(trimmed.toLowerCase()) ?? trimmed).split(/\s+/);
+  if (given[0]?.startsWith('@')) throw invalid(`the supported nicknames are ${[...NICKNAMES.keys()].join(', ')}`);
+  if (given.length !== 5 && given.length !== 6) throw invalid(`it has ${given.length} fields, not 5 or 6`);
+  const fields = given.length === 6 ? given : ['0', ...given];
+  for (const [at, value] of fields.entries()) {
+    const field = FIELDS[at] as Field;
+    // croner would read a text with a colon as a date.
+    if (!/^[\w*?,/#+-]+$/.test(value)) throw invalid(describeInvalid(value, field));
+    const step = [...value.matchAll(/\/(\d+)/g)].find(([, digits]) => Number(digits) > field.size);
+    if (step !== undefined)
+      throw invalid(
+        `the step ${step[1]} exceeds the ${field.size} values of the ${field.name} field; a step selects values within one field and is not an interval`,
+      );
   }
-  return values;
+  return fields;
 }
 
-/** NaN for what is none. */
-function valueOf(text: string, { min, max, names = [] }: Field): number {
-  const named = names.indexOf(text.toLowerCase());
-  if (named >= 0) return min + named;
-  const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
-  return value >= min && value <= max ? value : Number.NaN;
+/** `5/10` means from 5 to the end of the field. For weekdays that is 7, where croner would stop at 6. */
+function closeRanges(text: string, { max }: Field): string {
+  return text.replace(/(^|,)(\w+)\//g, `$1$2-${max}/`);
+}
+
+function describeInvalid(text: string, { name, min, max }: Field): string {
+  return `${JSON.stringify(text)} is not a valid ${name} (${min}-${max}; ranges must ascend)`;
+}
+
+function checkTimezone(timeZone: string): void {
+  try {
+    Intl.DateTimeFormat('en', { timeZone });
+  } catch (cause) {
+    throw new InvalidArgumentError(
+      `unknown time zone ${JSON.stringify(timeZone)}: use an IANA name such as Europe/Berlin`,
+      { cause },
+    );
+  }
 }

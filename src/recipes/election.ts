@@ -9,7 +9,7 @@ import { Mirror } from './mirror.ts';
 import type { WaitOptions } from './waiting.ts';
 
 export interface LeadOptions extends WaitOptions {
-  /** What others learn of the leader, such as its address; host and process unless given. */
+  /** What other processes see as the leader's value, such as its address. Default: the host name and process id. */
   readonly value?: KvBytes;
 }
 
@@ -41,10 +41,12 @@ export async function* leaders(
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   const room = context.room('election', name);
   using candidates = await Mirror.open(context, { prefix: room, base: room }, options);
-  let last: Revision | undefined = -1;
+  let last: string | undefined = '';
   for await (const [first] of candidates.changes(options)) {
-    if (last === first?.createRevision) continue;
-    last = first?.createRevision;
+    // A restored etcd uses revisions again.
+    const identity = first && `${first.createRevision} ${first.keyText}`;
+    if (last === identity) continue;
+    last = identity;
     yield first && { token: first.createRevision, value: first.value, text: first.text };
   }
 }

@@ -5,6 +5,7 @@ import { TimedOutError } from '../client/client-errors.ts';
 import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
 import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
+import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
 import { pause } from './patience.ts';
 import type { Session } from './session.ts';
@@ -14,9 +15,9 @@ import { Waiting, type WaitOptions } from './waiting.ts';
 const AGAIN_MS = 1_000;
 
 export interface EphemeralOptions extends WaitOptions {
-  /** The key is gone, or may be: the lease was lost, or somebody deleted it. */
+  /** Called when the key is or may be gone, because the lease was lost or the key was deleted. Default: none. */
   readonly onLost?: (error: LostError) => void;
-  /** The key is there again. */
+  /** Called when the key has been created again after it was lost. Default: none. */
   readonly onRestored?: () => void;
 }
 
@@ -94,7 +95,7 @@ export class EphemeralKey implements AsyncDisposable {
       const { kvs, revision: after } = await store.read(range);
       if (kvs.length === 0) continue;
       if (!(await waiting.event({ ...range, after, without: 'put' }, session.signal)))
-        throw new TimedOutError(`the key ${this.key} is there already`);
+        throw new TimedOutError(`the key ${this.key} already exists`);
     }
   }
 
@@ -102,7 +103,7 @@ export class EphemeralKey implements AsyncDisposable {
     this.#hold = hold;
     const onLost = (): void => {
       if (this.#context.closed.aborted) return;
-      this.#options.onLost?.(hold.signal.reason as LostError);
+      callGuarded(`onLost of ${this.key}`, () => this.#options.onLost?.(hold.signal.reason as LostError));
       void this.#restore();
     };
     if (hold.signal.aborted) onLost();
@@ -115,7 +116,7 @@ export class EphemeralKey implements AsyncDisposable {
       try {
         await this.#make(new Waiting(this.#context, { signal }));
         if (signal.aborted) await this.#hold?.release();
-        else this.#options.onRestored?.();
+        else callGuarded(`onRestored of ${this.key}`, () => this.#options.onRestored?.());
         return;
       } catch {
         // The store is away, or refuses for the time being: there is nobody to tell beyond `onLost`.

@@ -16,9 +16,12 @@ export class CoordinationClosedError extends FunkError {
   readonly code = 'FUNK_COORDINATION_CLOSED';
 }
 
-/** For errors of the application's code that nobody waits for. */
-export function uncaught(error: unknown): void {
-  queueMicrotask(() => {
-    throw error;
-  });
+/** A scheduled run or a queue's item was aborted, skipped or given up. The message names it and the cause. Passed to `onError`. */
+export class WorkFailedError extends FunkError {
+  readonly code = 'FUNK_WORK_FAILED';
+}
+
+/** The clock of this process was set, or disagrees with that of another process of the schedule. Passed to `onError`; the schedule continues. */
+export class ClockSkewError extends FunkError {
+  readonly code = 'FUNK_CLOCK_SKEW';
 }

@@ -1,20 +1,21 @@
 /** Calls to the endpoints of a store with etcd's API: the next one when one is silent, again when all are, with a name and password if need be. */
 import * as grpc from '@grpc/grpc-js';
-import { InvalidArgumentError } from '../base/arguments.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../handle/handle-errors.ts';
-import { EtcdCertificates } from '../io/transport/etcd-certificates.ts';
+import { shownNode } from '../io/tls/shown-authority.ts';
 import { type EtcdMember, EtcdMembers, type Patience } from '../io/transport/etcd-members.ts';
 import type { Method } from '../io/transport/etcd-wire.ts';
-import type { Logger } from '../model/ports/logger.ts';
+import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';
-import type { StoreAddress } from './source.ts';
+import type { ResolvedSource } from './source.ts';
+import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
 /** Another endpoint is asked after `hedgeMs`. */
 const PATIENCE: Patience = { hedgeMs: 500, limitMs: 3_000 };
 const PAUSE_MS = 50;
 const PAUSE_MS_MAX = 1_000;
-/** After this time without an answer of the known cluster, that of another one counts: it was begun anew. */
+const TLS_PROBE_MS = 2_000;
+/** An answer from another cluster is accepted when all endpoints agree on it, as after a restore, or when the known cluster was silent for this long. */
 const STRANGER_AFTER_MS = 30_000;
 
 /** Codes of an endpoint that cannot answer; refusals have others. */
@@ -46,6 +47,8 @@ export interface Answered<Response> {
   readonly response: Response;
   /** There was an earlier attempt without an answer. */
   readonly isRepeated: boolean;
+  /** For a while, no endpoint answered. */
+  readonly wasDelayed: boolean;
 }
 
 interface Failure {
@@ -71,25 +74,27 @@ type Answer<Response> = { readonly kind: 'answer'; readonly response: Response }
 
 interface Opened {
   readonly members: EtcdMembers;
-  readonly certificates: EtcdCertificates | undefined;
-  readonly address: StoreAddress;
+  readonly tls: StoreTls;
+  /** What `members` connect with. */
+  credentials: grpc.ChannelCredentials;
+  readonly address: ResolvedSource;
 }
 
-const NO_LOG: Logger = { log: () => undefined, child: () => NO_LOG };
-
 export class EtcdCalls {
-  readonly #find: () => StoreAddress;
+  readonly #find: () => ResolvedSource;
   readonly #authenticate: AnyMethod<{ name: string; password: string }, WithHeader & { readonly token: string }>;
   readonly #onMoved: () => void;
   #opening: Promise<Opened> | undefined;
   #token: string | undefined;
   #cluster: string | undefined;
   #heardAt = 0;
+  /** The cluster for which each endpoint last answered, by URL. */
+  readonly #clusters: Map<string, string> = new Map();
   #isClosed = false;
 
   /** `find` is called with the first request, and again after it has thrown. `onMoved`: another endpoint is used from now on. */
   constructor(
-    find: () => StoreAddress,
+    find: () => ResolvedSource,
     authenticate: AnyMethod<{ name: string; password: string }, WithHeader & { readonly token: string }>,
     onMoved: () => void,
   ) {
@@ -108,13 +113,15 @@ export class EtcdCalls {
     for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       const { address } = await this.#open();
       const answer = (await this.#introduce(address, until)) ?? (await this.#once({ method, request, until }, tally));
-      if (answer.kind === 'answer') return { response: answer.response, isRepeated: tally.doubtful > 1 };
+      if (answer.kind === 'answer')
+        return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: pauseMs > PAUSE_MS };
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
       else if (answer.isRefused && isWrite && tally.doubtful > 0)
-        throw new OutcomeUnknownError(`one attempt had no answer, the next was refused: ${answer.reason}`);
+        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
       else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
       if (this.#isClosed || performance.now() + pauseMs >= until) {
-        const why = `no answer: ${answer.reason}`;
+        const advice = this.#cluster === undefined && !this.#isClosed ? await adviseTls(address, answer.reason) : '';
+        const why = `no response: ${answer.reason}${advice}`;
         throw isWrite && tally.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
       }
       await new Promise((resolve) => {
@@ -136,34 +143,39 @@ export class EtcdCalls {
 
   close(): void {
     this.#isClosed = true;
-    const close = ({ members, certificates }: Opened): void => {
+    const close = ({ members, tls }: Opened): void => {
       members[Symbol.dispose]();
-      certificates?.[Symbol.dispose]();
+      tls.close();
     };
     // What could not be opened need not be closed.
     this.#opening?.then(close, () => undefined);
   }
 
-  #open(): Promise<Opened> {
+  async #open(): Promise<Opened> {
     this.#opening ??= this.#connect().catch((error: unknown) => {
       this.#opening = undefined;
       throw error;
     });
-    return this.#opening;
+    const opened = await this.#opening;
+    const credentials = opened.tls.credentials();
+    if (credentials !== opened.credentials) {
+      opened.credentials = credentials;
+      opened.members.reconnect(credentials);
+    }
+    return opened;
   }
 
   async #connect(): Promise<Opened> {
     const address = this.#find();
-    const isSecure = address.endpoints.some((endpoint) => endpoint.startsWith('https:'));
-    const certificates = isSecure ? await EtcdCertificates.open(address, NO_LOG).catch(unusable) : undefined;
-    const credentials = certificates?.credentials ?? grpc.credentials.createInsecure();
+    const tls = await openStoreTls(address);
+    const credentials = tls.credentials();
     const members = new EtcdMembers(address.endpoints, credentials, { logger: NO_LOG, onMoved: this.#onMoved });
-    if (certificates !== undefined) certificates.onChange = (changed) => members.reconnect(changed);
-    return { members, certificates, address };
+    this.#token = address.credentials?.token;
+    return { members, tls, credentials, address };
   }
 
   /** Exchanges name and password for a token, which the store may forget. Resolves with what went wrong. */
-  async #introduce({ user, password = '' }: StoreAddress, until: number): Promise<Failure | undefined> {
+  async #introduce({ user, password = '' }: ResolvedSource, until: number): Promise<Failure | undefined> {
     if (user === undefined || this.#token !== undefined) return undefined;
     const answer = await this.#once({ method: this.#authenticate, request: { name: user, password }, until });
     if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
@@ -180,9 +192,9 @@ export class EtcdCalls {
     return await new Promise((resolve) => {
       members.ask<Answer<Response>>(
         patience(until),
-        ({ brief }, deadline, onEnd) => {
+        (member, deadline, onEnd) => {
           tally.doubtful += 1;
-          this.#call({ client: brief, deadline, method, request }, (answer) => {
+          this.#call({ member, members, deadline, method, request }, (answer) => {
             if (answer.kind === 'failed' && !answer.isDoubtful) tally.doubtful -= 1;
             onEnd(answer);
           });
@@ -193,11 +205,12 @@ export class EtcdCalls {
   }
 
   #call<Request, Response extends WithHeader>(
-    { client, deadline, method, request }: Call<Request, Response>,
+    { member, members, deadline, method, request }: Call<Request, Response>,
     onEnd: (answer: Answer<Response>) => void,
   ): void {
     const { path, requestSerialize, responseDeserialize, requestStream } = method;
-    const onAnswer = (response: Response): void => onEnd(this.#checked(response));
+    const client = member.brief;
+    const onAnswer = (response: Response): void => onEnd(this.#checked(response, member, members));
     if (!requestStream) {
       client.makeUnaryRequest(
         path,
@@ -228,11 +241,26 @@ export class EtcdCalls {
   }
 
   /** Endpoints of two clusters in one list would let two processes hold the same lock. */
-  #checked<Response extends WithHeader>(response: Response): Answer<Response> {
+  #checked<Response extends WithHeader>(
+    response: Response,
+    { url }: EtcdMember,
+    { all }: EtcdMembers,
+  ): Answer<Response> {
     const cluster = String(response.header?.clusterId ?? '');
     const now = performance.now();
-    if (this.#cluster !== undefined && cluster !== this.#cluster && now - this.#heardAt < STRANGER_AFTER_MS)
-      return { kind: 'failed', reason: 'the endpoint is of another cluster than the others', isRefused: false };
+    this.#clusters.set(url, cluster);
+    const isAgreed = all.every((member) => this.#clusters.get(member.url) === cluster);
+    if (
+      this.#cluster !== undefined &&
+      cluster !== this.#cluster &&
+      !isAgreed &&
+      now - this.#heardAt < STRANGER_AFTER_MS
+    )
+      return {
+        kind: 'failed',
+        reason: 'the endpoint belongs to a different cluster than the others',
+        isRefused: false,
+      };
     this.#cluster = cluster;
     this.#heardAt = now;
     return { kind: 'answer', response };
@@ -240,15 +268,23 @@ export class EtcdCalls {
 }
 
 interface Call<Request, Response> {
-  readonly client: grpc.Client;
+  readonly member: EtcdMember;
+  readonly members: EtcdMembers;
   readonly deadline: number;
   readonly method: AnyMethod<Request, Response>;
   readonly request: Request;
 }
 
-function unusable(error: unknown): never {
-  const why = error instanceof Error ? error.message : String(error);
-  throw new InvalidArgumentError(`the certificate files cannot be used: ${why}`, { cause: error });
+/** A port that requires TLS only closes a plain connection, which says nothing about the cause. */
+async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise<string> {
+  const plain = endpoints.find((url) => url.startsWith('http:'));
+  const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));
+  if (at === undefined || /ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
+  const isSecured = await shownNode(at, AbortSignal.timeout(TLS_PROBE_MS)).then(
+    () => true,
+    () => false,
+  );
+  return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
 }
 
 function patience(until: number): Patience {
@@ -260,7 +296,7 @@ export function failureOf(error: grpc.ServiceError | null): Failure {
   if (error === null)
     return { kind: 'failed', reason: 'the connection was closed', isRefused: false, isDoubtful: true };
   const { code, details } = error;
-  const reason = code === grpc.status.DEADLINE_EXCEEDED ? 'no answer in time' : plainReason(details);
+  const reason = code === grpc.status.DEADLINE_EXCEEDED ? 'the attempt timed out' : plainReason(details);
   const isSilent = SILENT.includes(code);
   const isDoubtful = isSilent && !NEVER_SENT.test(details);
   return { kind: 'failed', reason, isRefused: !isSilent && !PASSES.test(reason), isDoubtful };

@@ -1,13 +1,13 @@
 /** The store that answers etcd's v3 API: an etcd, or a cluster of funknodes. */
 import { loadMethods, type Methods } from '../io/transport/etcd-wire.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 import { EtcdCalls, type Terms } from './etcd-calls.ts';
 import { keyValueOf, rangeRequest, resultOf, txnRequest } from './etcd-messages.ts';
 import { EtcdWatch } from './etcd-watch.ts';
-import type { StoreAddress } from './source.ts';
-import type { ReadAnswer, Store, TxnAnswer } from './store.ts';
+import type { ResolvedSource } from './source.ts';
+import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from './store.ts';
 
 const TERMS: Terms = { limitMs: 10_000 };
 /** Nobody waits for longer at the end. */
@@ -21,7 +21,7 @@ export class EtcdStore implements Store {
   readonly #watches: Set<EtcdWatch> = new Set();
 
   /** `find` is called with the first request, and again after it has thrown. */
-  constructor(find: () => StoreAddress) {
+  constructor(find: () => ResolvedSource) {
     this.#calls = new EtcdCalls(find, this.#methods.auth.Authenticate, () => {
       for (const watch of this.#watches) watch.move();
     });
@@ -67,12 +67,14 @@ export class EtcdStore implements Store {
     return response.keys;
   }
 
-  watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void {
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
     const watch = new EtcdWatch(request, {
       method: this.#methods.watch.Watch,
       member: async () => {
-        await this.#calls.ask(this.#methods.kv.Range, { key: request.key, limit: 1, keysOnly: true }, TERMS);
-        return await this.#calls.member();
+        const probe = { key: request.key, limit: 1, keysOnly: true };
+        const { response, wasDelayed } = await this.#calls.ask(this.#methods.kv.Range, probe, TERMS);
+        const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
+        return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
       },
       metadata: () => this.#calls.metadata(),
       onOutcome: (outcome) => {

@@ -1,14 +1,14 @@
-/** One watch, which goes on at its last revision after the connection was lost or another endpoint is in use. */
+/** One watch on one connection. When that is lost, or another endpoint is in use, it waits for the store and ends with `reconnected`. */
 import type * as grpc from '@grpc/grpc-js';
 import type { WatchDefinition } from '../gen/etcdserverpb/Watch.ts';
 import type { WatchRequest as WatchMessage } from '../gen/etcdserverpb/WatchRequest.ts';
 import type { WatchResponse__Output } from '../gen/etcdserverpb/WatchResponse.ts';
 import type { EtcdMember } from '../io/transport/etcd-members.ts';
-import type { Revision } from '../model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 import { failureOf } from './etcd-calls.ts';
 import { eventOf, keysOf } from './etcd-messages.ts';
+import type { StoreWatchOutcome } from './store.ts';
 
 const AGAIN_MS = 100;
 const AGAIN_MS_MAX = 2_000;
@@ -16,34 +16,33 @@ const AGAIN_MS_MAX = 2_000;
 export interface WatchParts {
   readonly method: WatchDefinition['Watch'];
   /** Resolves when an endpoint answers, with that one; rejects when it refuses, or nobody answers for a while. */
-  readonly member: () => Promise<EtcdMember>;
+  readonly member: () => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
   readonly metadata: () => grpc.Metadata;
-  readonly onOutcome: (outcome: WatchOutcome) => void;
+  readonly onOutcome: (outcome: StoreWatchOutcome) => void;
 }
 
 export class EtcdWatch {
   readonly #request: WatchRequest;
   readonly #parts: WatchParts;
-  #next: Revision;
   #call: grpc.ClientDuplexStream<WatchMessage, WatchResponse__Output> | undefined;
   #again: NodeJS.Timeout | undefined;
   #pauseMs = AGAIN_MS;
+  #wasInterrupted = false;
   #isOver = false;
 
   constructor(request: WatchRequest, parts: WatchParts) {
     this.#request = request;
     this.#parts = parts;
-    this.#next = request.startRevision;
     void this.#open();
   }
 
-  /** Goes on at the endpoint that is in use now. */
+  /** Leaves an endpoint that is no longer in use. */
   move(): void {
     const former = this.#call;
     if (former === undefined) return;
     this.#call = undefined;
     former.cancel();
-    void this.#open();
+    this.#openLater();
   }
 
   close(): void {
@@ -55,7 +54,9 @@ export class EtcdWatch {
   async #open(): Promise<void> {
     let member: EtcdMember;
     try {
-      member = await this.#parts.member();
+      const found = await this.#parts.member();
+      if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
+      member = found.member;
     } catch (error) {
       if (error instanceof StoreRefusedError) this.#end({ kind: 'ended', reason: error.message });
       else this.#openLater();
@@ -80,36 +81,33 @@ export class EtcdWatch {
     };
     call.on('error', onBroken);
     call.on('end', () => onBroken(null));
-    const { prevKv, without = [] } = this.#request;
+    const { prevKv, startRevision, without = [] } = this.#request;
     const filters = without.map((kind) => (kind === 'put' ? ('NOPUT' as const) : ('NODELETE' as const)));
-    const createRequest = { ...keysOf(this.#request), prevKv, filters, startRevision: this.#next };
+    const createRequest = { ...keysOf(this.#request), prevKv, filters, startRevision };
     call.write({ createRequest });
   }
 
-  #onResponse({ created, canceled, compactRevision, cancelReason, events, header }: WatchResponse__Output): void {
+  #onResponse({ canceled, compactRevision, cancelReason, events }: WatchResponse__Output): void {
     if (canceled) {
       if (compactRevision > 0) this.#end({ kind: 'compacted', compacted: compactRevision });
       else if (/no leader/.test(cancelReason)) this.move();
       else this.#end({ kind: 'ended', reason: cancelReason });
       return;
     }
-    this.#pauseMs = AGAIN_MS;
-    // Without a first revision, what follows this answer is watched: also after a lost connection.
-    if (created && this.#next === 0) this.#next = (header?.revision ?? 0) + 1;
     if (events.length === 0) return;
     const told = events.map(eventOf);
     const revision = told.reduce((newest, { kv }) => Math.max(newest, kv.modRevision), 0);
-    this.#next = revision + 1;
     this.#parts.onOutcome({ kind: 'events', revision, events: told });
   }
 
   #openLater(): void {
     if (this.#isOver) return;
+    this.#wasInterrupted = true;
     this.#again = setTimeout(() => void this.#open(), this.#pauseMs);
     this.#pauseMs = Math.min(2 * this.#pauseMs, AGAIN_MS_MAX);
   }
 
-  #end(outcome: WatchOutcome): void {
+  #end(outcome: StoreWatchOutcome): void {
     if (this.#isOver) return;
     this.close();
     this.#parts.onOutcome(outcome);

@@ -8,7 +8,7 @@ import { reading } from './store.ts';
 const EVERY_MS = 5_000;
 
 export interface HealthOptions extends FollowOptions {
-  /** Time between two checks, and for an answer; 5,000 ms unless given. */
+  /** The interval between checks, and the timeout of each, in milliseconds. Default: 5,000. */
   readonly everyMs?: number;
 }
 

@@ -1,5 +1,5 @@
 /** What a process has: a lock, a permit, the leadership. */
-import type { Revision } from '../model/kv.ts';
+import type { Revision, StoreCompare } from '../model/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
 
@@ -19,6 +19,8 @@ export interface HoldParts {
   readonly key: string;
   /** The revision that created the key. */
   readonly token: Revision;
+  /** A release deletes the key only if this is true. By default: the key is still the one that `token` created. */
+  readonly releaseIf?: StoreCompare;
   /** The key is gone after a release. */
   readonly onRemoved?: () => void;
 }
@@ -61,7 +63,7 @@ export class Hold implements Term, AsyncDisposable {
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.#forget();
-    await this.#parts.session.remove(this.key, this.token);
+    await this.#parts.session.remove(this.key, this.token, this.#parts.releaseIf);
     this.#parts.onRemoved?.();
   }
 
@@ -83,5 +85,5 @@ export class Hold implements Term, AsyncDisposable {
 
 /** Why it is not held any more. */
 export function lossOf(hold: Hold): LostError {
-  return hold.signal.aborted ? (hold.signal.reason as LostError) : new LostError('somebody deleted its key');
+  return hold.signal.aborted ? (hold.signal.reason as LostError) : new LostError('its key was deleted');
 }

@@ -10,8 +10,8 @@ import { entryOf } from '../handle/kv-entries.ts';
 import type { Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
-import { Hold } from './hold.ts';
-import { putting, type ReadAnswer, reading } from './store.ts';
+import { Hold, lossOf } from './hold.ts';
+import { putting, type ReadAnswer, reading, type Store } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 export interface Place {
@@ -46,10 +46,9 @@ export async function takeTurn(context: Context, place: Place, options?: WaitOpt
       if (await isTurnOf(context, { hold, nearest, place, waiting })) return hold;
       throw new TimedOutError(`${place.what} ${await holderOf(context, place)}`);
     } catch (error) {
-      const isLost = hold.signal.aborted;
       await hold.release();
       context.closed.throwIfAborted();
-      if (!(isLost && error instanceof LostError)) throw error;
+      if (!(error instanceof LostError) || error === options?.signal?.reason) throw error;
     }
   }
 }
@@ -101,7 +100,10 @@ async function isTurnOf({ store }: Context, { hold, nearest, place, waiting }: T
     const { kvs, revision } = seen ?? (await store.read(newest(before, permits, hold.token - 1)));
     const older = kvs.filter(({ createRevision }) => createRevision < hold.token);
     hold.signal.throwIfAborted();
-    if (older.length < permits && hold.held()) return true;
+    const isFirst = older.length < permits;
+    // The own key may have vanished during the wait: then an empty line means nothing.
+    if (isFirst && seen === undefined) await checkStillThere(store, hold);
+    if (isFirst && hold.held()) return true;
     const [last] = older;
     const range =
       permits === 1 && last !== undefined ? { key: last.key, rangeEnd: EMPTY_BYTES } : reading({ prefix: before });
@@ -110,8 +112,13 @@ async function isTurnOf({ store }: Context, { hold, nearest, place, waiting }: T
   }
 }
 
+async function checkStillThere(store: Store, hold: Hold): Promise<void> {
+  const [own] = (await store.read(reading(hold.key, { keysOnly: true }))).kvs;
+  if (own?.createRevision !== hold.token) throw lossOf(hold);
+}
+
 async function holderOf({ store }: Context, { room, before = room }: Place): Promise<string> {
   const oldest = reading({ prefix: before }, { target: 'createRevision', order: 'ascend', limit: 1 });
   const [holder] = (await store.read(oldest)).kvs;
-  return holder === undefined ? 'was not free in time' : `is held by ${entryOf(holder).text}`;
+  return holder === undefined ? 'did not become available in time' : `is held by ${entryOf(holder).text}`;
 }

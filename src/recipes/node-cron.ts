@@ -1,7 +1,9 @@
 /** For the package node-cron, which asks a coordinator of this shape in which process a task runs. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import type { Context } from './context.ts';
-import { PlannedRun } from './planned-run.ts';
+import { errorReporter } from './failure-reports.ts';
+import { RunArbiter } from './run-arbiter.ts';
+import { type Attempt, ScheduleKeys } from './schedule-keys.ts';
 
 export interface RunCoordinator {
   /** `key`: the name of the task and the planned time. */
@@ -12,22 +14,61 @@ export interface RunCoordinator {
 /** `name:2026-01-31T03:00:00.000Z`. */
 const KEY = /^(.*):(\d{4}-[^:]+:\d\d:[^:]+)$/s;
 
+/** node-cron does not pass on a task's expression, so its period is taken from the times that it asks about. */
+class CronTask {
+  readonly keys: ScheduleKeys;
+  readonly #context: Context;
+  readonly #arbiter: RunArbiter;
+  #previous = Number.POSITIVE_INFINITY;
+
+  constructor(context: Context, name: string) {
+    this.keys = new ScheduleKeys(context, name);
+    this.#context = context;
+    this.#arbiter = new RunArbiter(context, errorReporter(`node-cron task ${name}`));
+  }
+
+  async claim(at: number): Promise<Attempt | undefined> {
+    const previous = this.#arbiter.takeStep() ? Number.POSITIVE_INFINITY : this.#previous;
+    this.#previous = at;
+    const periodMs = previous < at ? at - previous : Number.POSITIVE_INFINITY;
+    for (;;) {
+      const state = await this.keys.read();
+      const { record } = state;
+      const now = Math.max(at, this.#context.clocks.wall());
+      this.#arbiter.observe(record, state.recordRevision, now);
+      const isSuccessor = previous < at && record?.at === previous;
+      if (state.runningToken !== 0 || !(await this.#arbiter.mayStart(record, { at, now, isSuccessor, periodMs })))
+        return undefined;
+      const attempt = await this.keys.claim(state, at, previous);
+      if (attempt !== undefined) return attempt;
+    }
+  }
+}
+
 export function nodeCron(context: Context): RunCoordinator {
-  const runs = new Map<string, PlannedRun>();
+  const tasks = new Map<string, CronTask>();
+  const runs = new Map<string, { readonly task: CronTask; readonly attempt: Attempt }>();
   return {
     async shouldRun(key): Promise<boolean> {
       const [, name = '', time = ''] = KEY.exec(key) ?? [];
       const at = Date.parse(time);
       if (Number.isNaN(at))
-        throw new InvalidArgumentError(`"${key}" does not end in a time: node-cron 4.3 or newer is needed`);
-      const claim = await PlannedRun.claim(context, { name, at, againIfDied: false });
-      if (claim.kind === 'mine') runs.set(key, claim.run);
-      return claim.kind === 'mine';
+        throw new InvalidArgumentError(`"${key}" does not end with a time: node-cron 4.3 or newer is required`);
+      const task = tasks.get(name) ?? new CronTask(context, name);
+      tasks.set(name, task);
+      const attempt = await task.claim(at);
+      if (attempt !== undefined) runs.set(key, { task, attempt });
+      return attempt !== undefined;
     },
     async onComplete(key): Promise<void> {
       const run = runs.get(key);
       runs.delete(key);
-      await run?.finish();
+      try {
+        // node-cron handles the task's errors itself, and does not say how it ended.
+        await run?.task.keys.finish(run.attempt, { state: 'done' });
+      } finally {
+        await run?.attempt.hold.release();
+      }
     },
   };
 }

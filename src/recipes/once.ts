@@ -33,6 +33,8 @@ export async function once(context: Context, name: string, job: OnceJob, options
   const meanwhile = await former();
   if (meanwhile !== undefined) return meanwhile;
   const result = (await job(turn)) ?? '';
+  // The job may have returned early because of its signal, while the store still has the key.
+  turn.signal.throwIfAborted();
   const isStillHeld = await context.write([created(turn.key, turn.token)], [putting(doneKey, utf8(result))]);
   if (!isStillHeld) throw lossOf(turn);
   return { ranHere: true, result };

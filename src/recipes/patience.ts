@@ -32,17 +32,17 @@ export function isOutage(error: unknown): boolean {
 }
 
 /** Resolves after that time, or when the coordination is closed. */
-export function pause({ closed }: Context, ms: number, signal?: AbortSignal): Promise<void> {
+export function pause({ closed, timers }: Context, ms: number, signal?: AbortSignal): Promise<void> {
   return abortable<void>(signal, (resolve) => {
     const end = (): void => {
-      clearTimeout(timer);
+      timer.cancel();
       closed.removeEventListener('abort', onClosed);
     };
     const onClosed = (): void => {
       end();
       resolve();
     };
-    const timer = setTimeout(onClosed, ms);
+    const timer = timers.after(ms, onClosed);
     closed.addEventListener('abort', onClosed);
     return end;
   });

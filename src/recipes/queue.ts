@@ -1,122 +1,114 @@
-/** Work that any process may do: each item is given to one at a time, the oldest first, until one has done it. */
-import { textOrBytes } from '../base/arguments.ts';
+/** Work that any process may do: each item goes to one at a time, the oldest first, until it is done or has failed too often. */
+import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
+import { TimedOutError } from '../client/client-errors.ts';
 import { checkArguments } from '../handle/checked-methods.ts';
 import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
 import { entryOf } from '../handle/kv-entries.ts';
-import { TimedOutError } from '../client/client-errors.ts';
-import type { KeyValue, Revision } from '../model/kv.ts';
+import type { KeyValue } from '../model/kv.ts';
 import type { Context } from './context.ts';
-import { type KeyEntry, FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
-import { Hold, lossOf, type Term } from './hold.ts';
-import { patiently } from './patience.ts';
-import { created, deleting, putting, reading } from './store.ts';
+import { errorReporter } from './failure-reports.ts';
+import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
+import { Hold } from './hold.ts';
+import { isOutage, patiently } from './patience.ts';
+import { QueueItem, type QueueSettings } from './queue-item.ts';
+import { formatLog, idIn, parseLog, queueKeys } from './queue-keys.ts';
+import type { RetryOptions } from './retry-policy.ts';
+import { created, deleting, putting, reading, unchanged } from './store.ts';
 import { WAIT_OPTIONS, Waiting, type WaitOptions } from './waiting.ts';
 
-export class QueueItem implements Term, AsyncDisposable {
+const ATTEMPTS = 10;
+const FAILED_LISTED = 100;
+const SWEEP_EVERY_MS = 60_000;
+/** Below etcd's limit of 128 operations in a transaction. */
+const SWEPT_MAX = 100;
+const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
+const VANISHED = 'its consumer died or lost its lease';
+
+/** For the consumer's side. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to its shortest lease. */
+export interface QueueOptions extends RetryOptions {
+  /**
+   * Receives a `WorkFailedError` for each item that this process gives up on, and errors from which the loop recovers.
+   * Default: they are emitted as process warnings.
+   */
+  readonly onError?: (error: unknown) => void;
+}
+
+/** An item that was given up. It stays in the store until it is retried or removed. */
+export interface FailedItem {
+  readonly id: string;
   readonly value: Uint8Array;
   /** `value` as UTF-8 text. */
   readonly text: string;
-  readonly #context: Context;
-  readonly #entry: KeyEntry;
-  readonly #claim: Hold;
-  #isDone = false;
-
-  constructor(context: Context, entry: KeyEntry, claim: Hold) {
-    this.value = entry.value;
-    this.text = entry.text;
-    this.#context = context;
-    this.#entry = entry;
-    this.#claim = claim;
-  }
-
-  get token(): Revision {
-    return this.#claim.token;
-  }
-
-  get signal(): AbortSignal {
-    return this.#claim.signal;
-  }
-
-  held(): boolean {
-    return this.#claim.held();
-  }
-
-  /** Removes the item. Rejects with a LostError when another process may have it already. */
-  async done(): Promise<void> {
-    if (this.#isDone) return;
-    const { key, token } = this.#claim;
-    const isMine = await this.#context.write([created(key, token)], [deleting(this.#entry.keyText), deleting(key)]);
-    if (!isMine) throw lossOf(this.#claim);
-    this.#isDone = true;
-    await this.#claim.release();
-  }
-
-  /** Gives it to the next process, unless it is done. */
-  async release(): Promise<void> {
-    await this.#claim.release();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.release();
-  }
+  readonly attempts: number;
+  /** Why the last attempt failed. */
+  readonly error: string;
+  /** Puts it at the end of the queue, with a new count of attempts. Does nothing if somebody has retried or removed it already. */
+  retry(): Promise<void>;
+  remove(): Promise<void>;
 }
 
 export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
-      rejecting: { put: { value: textOrBytes }, take: { options: WAIT_OPTIONS } },
+      rejecting: {
+        put: { value: textOrBytes },
+        take: { options: WAIT_OPTIONS },
+        failed: { options: optional(fields({ limit: optional(wholeNumber(1)) })) },
+      },
       throwing: { items: { options: FOLLOW_OPTIONS } },
     });
   }
 
   readonly name: string;
   readonly #context: Context;
-  readonly #room: string;
-  readonly #items: string;
-  readonly #claims: string;
+  readonly #settings: QueueSettings;
+  #sweepAt = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, name: string) {
+  constructor(context: Context, name: string, { onError, maxAttempts = ATTEMPTS, ...delay }: QueueOptions = {}) {
     this.#context = context;
     this.name = name;
-    this.#room = context.room('queue', name);
-    this.#items = `${this.#room}items/`;
-    this.#claims = `${this.#room}taken/`;
+    const report = errorReporter(`queue ${name}`, onError);
+    this.#settings = { ...delay, name, keys: queueKeys(context, name), maxAttempts, report };
   }
 
   async put(value: KvBytes): Promise<void> {
     const session = await this.#context.session();
-    await this.#context.write([], [putting(session.newKey(this.#items), bytesOf(value))]);
+    await this.#context.write([], [putting(session.newKey(this.#settings.keys.items), bytesOf(value))]);
   }
 
-  /** Waits for an item that nobody else has. */
+  /** Waits for an item that nobody else has and that is not waiting for a retry. */
   async take(options?: WaitOptions): Promise<QueueItem> {
     const { store, closed } = this.#context;
+    const { keys } = this.#settings;
     const waiting = new Waiting(this.#context, options);
     for (;;) {
-      const claims = await store.read(reading({ prefix: this.#claims }, { keysOnly: true }));
-      const taken = new Set(claims.kvs.map((kv) => this.#numberOf(kv, this.#claims)));
-      const oldest = { target: 'createRevision', order: 'ascend', limit: taken.size + 1 } as const;
-      const items = await store.read(reading({ prefix: this.#items }, oldest));
-      const free = items.kvs.find((kv) => !taken.has(this.#numberOf(kv, this.#items)));
+      const claims = await store.read(reading({ prefix: keys.taken }, { keysOnly: true }));
+      const taken = new Set(claims.kvs.map((kv) => idIn(kv, keys.taken)));
+      const oldest = { ...OLDEST_FIRST, limit: taken.size + 1, keysOnly: true };
+      const items = await store.read(reading({ prefix: keys.items }, oldest));
+      const free = items.kvs.map((kv) => idIn(kv, keys.items)).find((id) => !taken.has(id));
       if (free !== undefined) {
         const item = await this.#claim(free);
         if (item !== undefined) return item;
       } else {
-        const range = reading({ prefix: this.#room });
-        if (!(await waiting.event({ ...range, after: claims.revision }, closed)))
-          throw new TimedOutError(`nothing came into the queue ${this.name} in time`);
+        await this.#sweep(taken);
+        if (!(await waiting.event({ ...reading({ prefix: keys.all }), after: claims.revision }, closed)))
+          throw new TimedOutError(`no item arrived in queue ${this.name} in time`);
       }
     }
   }
 
-  /** Item after item: each is done when the loop asks for the next one, and given back when the loop is left. Ends when the coordination is closed. */
+  /**
+   * Item after item. Each is done when the loop asks for the next one, unless it was failed or lost, and is released when the loop is left. Ends when the
+   * coordination is closed.
+   */
   async *items({ signal }: FollowOptions = {}): AsyncGenerator<QueueItem, void, undefined> {
     for (;;) {
       const item = await patiently(this.#context, () => this.take(signal && { signal }), signal);
       if (item === undefined) return;
       try {
         yield item;
-        await item.done();
+        await this.#acknowledge(item);
       } finally {
         await item.release();
       }
@@ -127,19 +119,92 @@ export class Queue implements AsyncIterable<QueueItem> {
     return this.items();
   }
 
-  /** Undefined: somebody else was faster. */
-  async #claim(item: KeyValue): Promise<QueueItem | undefined> {
-    const session = await this.#context.session();
-    const entry = entryOf(item);
-    const key = `${this.#claims}${this.#numberOf(item, this.#items)}`;
-    const compares = [created(key, 0), created(entry.keyText, item.createRevision)];
-    const put = putting(key, bytesOf(this.#context.me), session.lease);
-    const { succeeded, revision } = await session.commit(compares, [put]);
-    if (!succeeded) return undefined;
-    return new QueueItem(this.#context, entry, new Hold({ name: this.name, session, key, token: revision }));
+  /** The items that were given up, the oldest first. `limit` defaults to 100. */
+  async failed({
+    limit = FAILED_LISTED,
+  }: {
+    /** The maximum number of items to return. Default: 100. */
+    readonly limit?: number;
+  } = {}): Promise<FailedItem[]> {
+    const { store } = this.#context;
+    const { keys } = this.#settings;
+    const { kvs, revision } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit }));
+    const logs = await store.read(reading({ prefix: keys.errors }, { ...OLDEST_FIRST, limit, revision }));
+    const logById = new Map(logs.kvs.map((kv) => [idIn(kv, keys.errors), kv]));
+    return kvs.map((kv) => {
+      const id = idIn(kv, keys.failed);
+      const { keyText, value, text } = entryOf(kv);
+      const isListed = [unchanged(keyText, kv.modRevision)];
+      const removal = [deleting(keyText), deleting(`${keys.errors}${id}`)];
+      return {
+        ...{ id, value, text, ...parseLog(logById.get(id)) },
+        retry: async () =>
+          void (await this.#context.write(isListed, [...removal, putting(`${keys.items}${id}`, value)])),
+        remove: async () => void (await this.#context.write(isListed, removal)),
+      };
+    });
   }
 
-  #numberOf(kv: KeyValue, room: string): string {
-    return entryOf(kv).keyText.slice(room.length);
+  /** A body that stopped at the item's signal has not done its work. An outage does not end the loop: the item is delivered again. */
+  async #acknowledge(item: QueueItem): Promise<void> {
+    try {
+      if (item.held()) await item.done();
+      else item.signal.throwIfAborted();
+    } catch (error) {
+      if (this.#context.closed.aborted) return;
+      if (!isOutage(error)) throw error;
+      this.#settings.report(error);
+    }
+  }
+
+  /** The attempt is counted now, so that an item that kills its consumers reaches the limit too. Undefined: somebody was faster, or the item was given up. */
+  async #claim(id: string): Promise<QueueItem | undefined> {
+    const { keys, maxAttempts } = this.#settings;
+    const [logKey, key] = [`${keys.attempts}${id}`, `${keys.taken}${id}`];
+    const [item, log] = await Promise.all([this.#get(`${keys.items}${id}`), this.#get(logKey)]);
+    if (item === undefined) return undefined;
+    const entry = entryOf(item);
+    const { attempts, error } = parseLog(log);
+    const isExhausted = attempts >= maxAttempts;
+    const attempt = isExhausted ? attempts : attempts + 1;
+    const session = await this.#context.session();
+    const { succeeded, revision } = await session.commit(
+      [created(key, 0), created(entry.keyText, item.createRevision), unchanged(logKey, log?.modRevision ?? 0)],
+      [
+        putting(key, bytesOf(this.#context.me), session.lease),
+        ...(isExhausted ? [] : [putting(logKey, formatLog({ attempts: attempt, error: '' }))]),
+      ],
+    );
+    if (!succeeded) return undefined;
+    const claim = new Hold({ name: this.name, session, key, token: revision, releaseIf: unchanged(key, revision) });
+    const delivered = new QueueItem(this.#context, this.#settings, { id, entry, attempt, claim });
+    if (!isExhausted) return delivered;
+    await delivered.fail(error || VANISHED);
+    return undefined;
+  }
+
+  /** Deletes the logs of items that a process of 0.2.0 or an operator has removed. Called when all remaining items are taken. */
+  async #sweep(taken: ReadonlySet<string>): Promise<void> {
+    const { store, clocks } = this.#context;
+    const { keys } = this.#settings;
+    if (clocks.monotonic() < this.#sweepAt) return;
+    this.#sweepAt = clocks.monotonic() + SWEEP_EVERY_MS;
+    const { kvs } = await store.read(reading({ prefix: keys.attempts }, { keysOnly: true }));
+    const ids = kvs
+      .map((kv) => idIn(kv, keys.attempts))
+      .filter((id) => !taken.has(id))
+      .slice(0, SWEPT_MAX);
+    if (ids.length === 0) return;
+    const compares = ids.map((id) => created(`${keys.items}${id}`, 0));
+    await store.txn({
+      kind: 'txn',
+      compares,
+      success: ids.map((id) => deleting(`${keys.attempts}${id}`)),
+      failure: [],
+    });
+  }
+
+  async #get(key: string): Promise<KeyValue | undefined> {
+    return (await this.#context.store.read(reading(key))).kvs[0];
   }
 }

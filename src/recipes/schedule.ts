@@ -1,31 +1,47 @@
 /** A job at planned times, each in one of the processes. */
-import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
+import { InvalidArgumentError } from '../base/arguments.ts';
+import { abortable } from '../handle/abortable.ts';
+import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { CronExpression, type CronTimes } from './cron.ts';
-import { uncaught } from './errors.ts';
+import { StoreRefusedError, WorkFailedError } from './errors.ts';
+import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
 import type { Term } from './hold.ts';
-import { isOutage, patiently, pause } from './patience.ts';
-import { type FormerRun, PlannedRun } from './planned-run.ts';
-import { Waiting } from './waiting.ts';
+import { JobTerm } from './job-term.ts';
+import { isOutage, pause } from './patience.ts';
+import { backoffMs, type RetryOptions } from './retry-policy.ts';
+import { formatTime, RunArbiter } from './run-arbiter.ts';
+import { type RunRecord, spanBefore } from './run-record.ts';
+import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
+import { reading } from './store.ts';
+import { Timetable } from './timetable.ts';
 
-const AGAIN_MS = 500;
-/** Longest time of one timer: the wall clock may be set meanwhile. */
-const SLEEP_MS_MAX = 60_000;
+const STORE_RETRY_MS = 500;
+/** How often a waiting process checks whether its clock was set. */
+const CLOCK_CHECK_MS = 1_000;
+/** Without `catchUp`, a run that cannot start within this time is skipped. Waiting for the previous run does not count. */
+const LATE_MS_MAX = 3_600_000;
 const MISSED_MAX = 1_000;
+const CATCH_UP_ATTEMPTS = 5;
 
 export interface Run extends Term {
-  /** The planned time; the run may begin later. */
+  /** The planned time; the run may start later. */
   readonly at: Date;
-  /** Planned times since the last run at which nobody ran the job to its end; the first 1,000. */
+  /** Planned times before this one and since the last finished run: skipped, failed or aborted. The first 1,000. */
   readonly missed: readonly Date[];
+  /** 1 for the first attempt at this planned time. */
+  readonly attempt: number;
 }
 
 export type ScheduledJob = (run: Run) => Promise<void> | void;
 
-export interface ScheduleOptions {
-  /** Run at once if a time was missed; the newest one counts. */
+/** `maxAttempts` defaults to 5 with `catchUp`, and to 1 without. Retries end when the next planned time comes. */
+export interface ScheduleOptions extends RetryOptions {
+  /** Runs the latest missed time immediately, and retries a run that failed or was aborted. Default: false. */
   readonly catchUp?: boolean;
-  /** What the job throws, and refusals of the store; uncaught unless given. */
+  /** The IANA time zone of a cron expression, such as `Europe/Berlin`. Default UTC. */
+  readonly timezone?: string;
+  /** Receives what the job throws, refusals of the store, WorkFailedError and ClockSkewError. By default they become process warnings. */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -38,24 +54,48 @@ export interface ScheduleParts {
 export class Schedule implements AsyncDisposable {
   readonly name: string;
   readonly #context: Context;
-  readonly #times: CronTimes;
+  readonly #keys: ScheduleKeys;
+  readonly #times: Timetable;
   readonly #job: ScheduledJob;
-  readonly #ended: AbortController = new AbortController();
+  readonly #options: ScheduleOptions;
+  readonly #maxAttempts: number;
+  readonly #report: ErrorListener;
+  readonly #arbiter: RunArbiter;
+  readonly #stopped: AbortController = new AbortController();
   readonly #done: Promise<void>;
+  /** Planned times up to this one are not due here: they passed before the schedule started, or this process has handled them. */
+  #handledUpTo: number;
+  /** Since when this process has followed the schedule without a step of its clock. */
+  #steadySince: number;
+  /** When this process last waited for a run to end. */
+  #busyUntil = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, { name, times, job }: ScheduleParts, options: ScheduleOptions = {}) {
-    this.#context = context;
+    if ('timeZone' in options) throw new InvalidArgumentError('options.timeZone is spelled options.timezone');
+    if (typeof times !== 'string' && options.timezone !== undefined)
+      throw new InvalidArgumentError('options.timezone requires a cron expression as text');
     this.name = name;
-    this.#times = typeof times === 'string' ? new CronExpression(times) : times;
+    this.#context = context;
+    this.#keys = new ScheduleKeys(context, name);
+    this.#times = new Timetable(typeof times === 'string' ? new CronExpression(times, options.timezone) : times);
     this.#job = job;
-    this.#done = this.#run(options).catch((error: unknown) => {
-      if (!this.#isOver) (options.onError ?? uncaught)(error);
-    });
+    this.#options = options;
+    this.#maxAttempts = options.maxAttempts ?? (options.catchUp === true ? CATCH_UP_ATTEMPTS : 1);
+    this.#report = errorReporter(`schedule ${name}`, options.onError);
+    this.#arbiter = new RunArbiter(context, this.#report);
+    this.#handledUpTo = context.clocks.wall();
+    this.#steadySince = this.#handledUpTo;
+    this.#done = this.#run();
+  }
+
+  /** The planned times whose latest attempt failed or was aborted, in any process. The newest 100, oldest first. */
+  failed(): Promise<FailedRun[]> {
+    return this.#keys.failed();
   }
 
   /** Plans no more runs here. Resolves when a run in progress has ended; its `signal` fires. */
   async stop(): Promise<void> {
-    this.#ended.abort();
+    this.#stopped.abort();
     await this.#done;
   }
 
@@ -64,99 +104,209 @@ export class Schedule implements AsyncDisposable {
   }
 
   get #isOver(): boolean {
-    return this.#ended.signal.aborted || this.#context.closed.aborted;
+    return this.#stopped.signal.aborted || this.#context.closed.aborted;
   }
 
-  async #run(options: ScheduleOptions): Promise<void> {
-    const { clocks } = this.#context;
-    const now = (): Date => new Date(clocks.wall());
-    let at = (options.catchUp === true ? await this.#newestMissed(now()) : undefined) ?? this.#times.nextRun(now());
-    while (at !== null && !this.#isOver) {
-      for (let ms = at.getTime() - clocks.wall(); ms > 0 && !this.#isOver; ms = at.getTime() - clocks.wall())
-        await this.#sleep(Math.min(ms, SLEEP_MS_MAX));
-      await this.#attempt(at, options);
-      // Of the times that have passed meanwhile, the newest is not too late.
-      at = this.#newest(at, now()) ?? this.#times.nextRun(at);
-    }
-  }
-
-  /** Tries until somebody has run it, or the next time has come. */
-  async #attempt(at: Date, { catchUp = false, onError = uncaught }: ScheduleOptions): Promise<void> {
-    const next = this.#times.nextRun(at)?.getTime() ?? Number.POSITIVE_INFINITY;
-    while (!this.#isOver) {
-      const timeoutMs = next - this.#context.clocks.wall();
-      if (timeoutMs <= 0) return;
+  async #run(): Promise<void> {
+    for (let errors = 0; !this.#isOver; ) {
       try {
-        const claim = await PlannedRun.claim(this.#context, {
-          name: this.name,
-          at: at.getTime(),
-          againIfDied: catchUp,
+        // `stop` does not wait for a store that is unreachable.
+        const state = await abortable<ScheduleState>(this.#stopped.signal, (resolve, reject) => {
+          this.#keys.read().then(resolve, reject);
+          return () => undefined;
         });
-        if (claim.kind === 'taken') return;
-        if (claim.kind === 'mine') {
-          await this.#work(claim.run, { at, missed: this.#missed(claim.former, at) }, onError);
-          return;
-        }
-        const waiting = new Waiting(this.#context, { timeoutMs, signal: this.#ended.signal });
-        const running = { key: utf8(claim.running), rangeEnd: EMPTY_BYTES, after: claim.revision };
-        await waiting.event(running, this.#context.closed);
+        if ((await this.#advance(state)) === 'exhausted') return;
+        errors = 0;
       } catch (error) {
         if (this.#isOver) return;
-        if (!isOutage(error)) onError(error);
-        await this.#sleep(AGAIN_MS);
+        if (!isOutage(error)) errors += 1;
+        if (!isOutage(error) && !isNodeStarting(error, errors)) this.#report(error);
+        await this.#sleep(Math.max(STORE_RETRY_MS, backoffMs(errors, { retryDelayMs: STORE_RETRY_MS })));
       }
     }
   }
 
-  async #work(run: PlannedRun, when: Pick<Run, 'at' | 'missed'>, onError: (error: unknown) => void): Promise<void> {
-    const { hold } = run;
-    const signal = AbortSignal.any([hold.signal, this.#ended.signal]);
+  /** Does the one thing that the state calls for, or waits until there may be one. */
+  async #advance(state: ScheduleState): Promise<'exhausted' | void> {
+    const { record, requested } = state;
+    const { clocks, processes } = this.#context;
+    this.#noticeStep();
+    const now = clocks.wall();
+    this.#arbiter.observe(record, state.recordRevision, now);
+    // The lease of a process that has ended on this machine need not expire first.
+    const isOrphaned = (): boolean => record?.state === 'begun' && processes?.hasEnded(record.process) === true;
+    if (state.runningToken !== 0 && !isOrphaned()) {
+      await this.#wait(state.revision, Number.POSITIVE_INFINITY, isOrphaned);
+      this.#busyUntil = clocks.wall();
+      return;
+    }
+    if (record?.state === 'begun') {
+      const why = `${record.by || 'its process'} died or lost its lease`;
+      if (await this.#keys.markAborted(state, record, why)) this.#reportFailure(record, why);
+      return;
+    }
+    const due = await this.#findDue(record, now);
+    if (due !== undefined) return await this.#start(state, due);
+    const retryInMs = record === undefined ? Number.POSITIVE_INFINITY : this.#untilRetry(record, now);
+    if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
+    if (requested !== undefined) return await this.#work(await this.#keys.claimRequested(state, requested));
+    const until = Math.min(this.#times.next(Math.max(now, this.#handledUpTo)), now + retryInMs);
+    if (until === Number.POSITIVE_INFINITY) return 'exhausted';
+    const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
+    await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
+  }
+
+  /** The planned time that this process should start now, if there is one. */
+  async #findDue(record: RunRecord | undefined, now: number): Promise<number | undefined> {
+    const awaited = this.#times.newest(this.#handledUpTo, now);
+    if (record === undefined) return awaited;
+    const ranUpTo = this.#options.catchUp === true ? spanBefore(record.history, now)?.[1] : undefined;
+    const at = awaited ?? (ranUpTo === undefined ? undefined : this.#times.newest(ranUpTo, now));
+    if (at === undefined) return undefined;
+    const periodMs = this.#periodAfter(record);
+    const isSuccessor = at === awaited && at === record.at + periodMs;
+    return (await this.#arbiter.mayStart(record, { at, now, isSuccessor, periodMs })) ? at : undefined;
+  }
+
+  #periodAfter({ at }: RunRecord): number {
+    return this.#times.next(at) - at;
+  }
+
+  /** Infinity when the record's run is not to be repeated. */
+  #untilRetry({ at, state, failures }: RunRecord, now: number): number {
+    const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
+    const isCurrent = at <= now && this.#times.next(at) > now;
+    if (state === 'done' || !mayRepeat || !isCurrent) return Number.POSITIVE_INFINITY;
+    return backoffMs(failures, this.#options) - this.#arbiter.unchangedMs;
+  }
+
+  async #start(state: ScheduleState, at: number): Promise<void> {
+    const lateMs = this.#context.clocks.wall() - Math.max(at, this.#busyUntil);
+    if (this.#options.catchUp !== true && lateMs > LATE_MS_MAX) {
+      this.#handledUpTo = at;
+      const late = `it would have started ${Math.round(lateMs / 60_000)} minutes late`;
+      return this.#report(new WorkFailedError(`${this.#describe(at)} was skipped: ${late}`));
+    }
+    const before = spanBefore(state.record?.history ?? [], at)?.[1];
+    const joinsFrom = before !== undefined && this.#times.next(before) === at ? before : this.#steadySince;
+    const attempt = await this.#keys.claim(state, at, joinsFrom);
+    if (attempt !== undefined) this.#handledUpTo = Math.max(this.#handledUpTo, at);
+    await this.#work(attempt);
+  }
+
+  async #work(attempt: Attempt | undefined): Promise<void> {
+    if (attempt === undefined) return;
+    const calling = this.#callJob(attempt);
     try {
-      await this.#job({ ...when, token: hold.token, signal, held: () => hold.held() && !signal.aborted });
+      // Without a recorded outcome, other processes would conclude that this one died.
+      await this.#context.delayClose(this.#awaitOutcome(attempt, calling).then((one) => this.#finish(attempt, one)));
+    } finally {
+      await calling;
+      await attempt.hold.release();
+      this.#busyUntil = this.#context.clocks.wall();
+    }
+  }
+
+  /** Closing the coordination does not wait for the job. A job that is just returning gets the time of one request. */
+  async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {
+    const { closed } = this.#context;
+    try {
+      return await abortable<Outcome>(closed, (resolve, reject) => {
+        calling.then(resolve, reject);
+        return () => undefined;
+      });
     } catch (error) {
-      // Work that was told to end may throw what it likes.
-      if (!signal.aborted) onError(error);
-    }
-    await run.finish();
-  }
-
-  /** What nobody has run since the last run, or not to its end. */
-  async #newestMissed(now: Date): Promise<Date | undefined> {
-    const former = await patiently(
-      this.#context,
-      () => PlannedRun.former(this.#context, this.name),
-      this.#ended.signal,
-    );
-    if (former === undefined) return undefined;
-    const last = new Date(former.at);
-    return this.#newest(last, now) ?? (former.isDone ? undefined : last);
-  }
-
-  /** The newest planned time after one and up to another. Looks back further and further, since there may be millions. */
-  #newest(after: Date, upTo: Date): Date | undefined {
-    for (let backMs = 60_000; ; backMs *= 4) {
-      const from = new Date(Math.max(after.getTime(), upTo.getTime() - backMs));
-      let newest: Date | undefined;
-      for (let time = this.#times.nextRun(from); time !== null && time <= upTo; time = this.#times.nextRun(time))
-        newest = time;
-      if (newest !== undefined || from.getTime() === after.getTime()) return newest;
+      if (!closed.aborted) throw error;
+      await this.#keys.read();
+      return await Promise.race([calling, Promise.resolve(stoppedBy(record))]);
     }
   }
 
-  async #sleep(ms: number): Promise<void> {
-    // It ends early when the schedule is stopped.
-    await pause(this.#context, ms, this.#ended.signal).catch(() => undefined);
+  async #callJob({ hold, record, isRequested }: Attempt): Promise<Outcome> {
+    const term = new JobTerm(hold, this.#stopped.signal);
+    try {
+      const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
+      await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
+      if (!term.mayHaveEndedEarly) return { state: 'done' };
+    } catch (error) {
+      // A job may throw anything once its signal has fired.
+      if (!term.isAborted) {
+        this.#report(error);
+        const isLast = !isRequested && this.#maxAttempts > 1 && record.failures + 1 >= this.#maxAttempts;
+        if (isLast) this.#reportFailure(record, describeError(error));
+        return { state: 'failed', error: describeError(error), isFailure: true };
+      }
+    }
+    if (this.#isOver) return stoppedBy(record);
+    const error = describeError(hold.signal.reason);
+    this.#reportFailure(record, error);
+    return { state: 'aborted', error, isFailure: true };
   }
 
-  /** Times between the last run and this one. */
-  #missed(former: FormerRun | undefined, at: Date): Date[] {
-    if (former === undefined) return [];
-    const missed = former.isDone ? [] : [new Date(former.at)];
-    let time = this.#times.nextRun(new Date(former.at));
-    while (time !== null && time < at && missed.length < MISSED_MAX) {
-      missed.push(time);
-      time = this.#times.nextRun(time);
+  /** Outlasts an outage, so that a finished run is not taken for an aborted one. */
+  async #finish(attempt: Attempt, outcome: Outcome): Promise<void> {
+    while (!this.#context.isDisconnected) {
+      try {
+        return await this.#keys.finish(attempt, outcome);
+      } catch (error) {
+        if (!isOutage(error) || this.#isOver) throw error;
+        await this.#sleep(STORE_RETRY_MS);
+      }
     }
-    return missed;
   }
+
+  #reportFailure({ at, attempt, failures }: RunRecord, why: string): void {
+    const verdict = failures + 1 >= this.#maxAttempts ? 'was abandoned after' : 'was aborted in';
+    this.#report(new WorkFailedError(`${this.#describe(at)} ${verdict} attempt ${attempt}: ${why}`));
+  }
+
+  #describe(at: number): string {
+    return `the run of ${this.name} at ${formatTime(at)}`;
+  }
+
+  #noticeStep(): boolean {
+    if (!this.#arbiter.takeStep()) return false;
+    this.#steadySince = this.#context.clocks.wall();
+    this.#handledUpTo = Math.min(this.#handledUpTo, this.#steadySince);
+    return true;
+  }
+
+  /** Waits until that time, a change of the schedule's keys after that revision, a step of the clock, or `isDone`, which is polled. */
+  async #wait(revision: Revision, until: number, isDone?: () => boolean): Promise<void> {
+    const { store, clocks, closed } = this.#context;
+    const woken = new AbortController();
+    const wake = (): void => woken.abort();
+    let refusal: string | undefined;
+    const { key, rangeEnd } = reading({ prefix: this.#keys.prefix });
+    const unwatch = store.watch({ key, rangeEnd, startRevision: revision + 1, prevKv: false }, (outcome) => {
+      if (outcome.kind === 'ended') refusal = outcome.reason;
+      wake();
+    });
+    this.#stopped.signal.addEventListener('abort', wake);
+    while (
+      !woken.signal.aborted &&
+      !this.#isOver &&
+      !this.#noticeStep() &&
+      clocks.wall() < until &&
+      isDone?.() !== true
+    )
+      await this.#sleep(Math.min(until - clocks.wall(), CLOCK_CHECK_MS), woken.signal);
+    this.#stopped.signal.removeEventListener('abort', wake);
+    unwatch();
+    if (refusal !== undefined && !closed.aborted) throw new StoreRefusedError(refusal);
+  }
+
+  async #sleep(ms: number, signal: AbortSignal = this.#stopped.signal): Promise<void> {
+    // The signal only ends the sleep early.
+    await pause(this.#context, ms, signal).catch(() => undefined);
+  }
+}
+
+function stoppedBy({ by }: RunRecord): Outcome {
+  return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
+}
+
+/** A schedule may be created before its embedded node has started. After some seconds that is worth a report. */
+function isNodeStarting(error: unknown, errors: number): boolean {
+  return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';
 }

@@ -3,8 +3,11 @@ import { setMaxListeners } from 'node:events';
 import { binaryText, EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { OutcomeUnknownError } from '../handle/handle-errors.ts';
 import type { KvResult, LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
+import { timersOf } from '../handle/timers-of.ts';
+import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
+import { SessionAudit } from './session-audit.ts';
 import { created, deleting, putting, reading, type Store, type TxnAnswer, unchanged } from './store.ts';
 
 /** The lease is renewed when this part of its time has passed. */
@@ -18,6 +21,8 @@ const NO_LEASE_TEXT = /requested lease not found/;
 export interface SessionParts {
   readonly store: Store;
   readonly clocks: Clocks;
+  /** Default: those of the process. */
+  readonly timers?: Timers | undefined;
   readonly lease: LeaseId;
   /** Prefix of the keys by which repeated writes are recognized. */
   readonly lanes: string;
@@ -46,12 +51,14 @@ export class Session {
   /** By key: called when the store has the key no more. */
   readonly #keys: Map<string, (error: LostError) => void> = new Map();
   readonly #lanes: Lane[] = [];
+  readonly #audit: SessionAudit = new SessionAudit();
+  #isAuditing = false;
   #keyCount = 0;
   /** Free ones below the count. */
   readonly #numbers: number[] = [];
   #numberCount = 0;
-  #renewal: NodeJS.Timeout | undefined;
-  #end: NodeJS.Timeout | undefined;
+  #renewal: Timer | undefined;
+  #end: Timer | undefined;
 
   /** Rejects when the store cannot be reached or refuses. */
   static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
@@ -79,7 +86,7 @@ export class Session {
   held(): boolean {
     if (this.#lost.signal.aborted) return false;
     if (this.#clock.remainingMs() > 0) return true;
-    this.#lose('the lease has run out: the store did not answer, or this process was blocked, for too long');
+    this.#lose('the lease expired: the store did not respond, or this process was blocked, for too long');
     return false;
   }
 
@@ -119,13 +126,14 @@ export class Session {
     const answer = await this.#untilAnswered(transaction, makesKey);
     const { succeeded, results, isRepeated } = answer;
     const revision = succeeded ? answer.revision : revisionIn(results);
-    // The compares failed because an earlier copy of this write had succeeded, or because the lane is gone with the lease.
+    // The compares failed because an earlier copy of this write had succeeded, because the lane is gone with the lease, or because it was restored.
     const isOther = !succeeded && revision !== lane.revision;
-    if (isOther && revision === 0) {
-      this.#lose(GONE);
-      throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was repeated') : this.#reason;
+    if (isOther && revision < lane.revision) {
+      this.#lose(revision === 0 ? GONE : RESTORED);
+      throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
     }
     lane.revision = revision;
+    this.#audit.wrote(lane.key, revision);
     this.#lanes.push(lane);
     return { succeeded: succeeded || isOther, revision, results: succeeded ? results : [] };
   }
@@ -134,36 +142,44 @@ export class Session {
   guard(key: string, onGone: (error: LostError) => void): () => void {
     const name = binaryText(utf8(key));
     this.#keys.set(name, onGone);
-    this.#end?.ref();
+    this.#end?.keepAlive(true);
     return () => {
       this.#keys.delete(name);
-      if (this.#keys.size === 0) this.#end?.unref();
+      if (this.#keys.size === 0) this.#end?.keepAlive(false);
     };
   }
 
   /** Resolves when the key that was created at this revision is gone: deleted, or with the lease. Tries until then. */
-  async remove(key: string, createRevision: Revision): Promise<void> {
+  async remove(
+    key: string,
+    createRevision: Revision,
+    only: StoreCompare = created(key, createRevision),
+  ): Promise<void> {
     const transaction = {
       kind: 'txn',
-      compares: [created(key, createRevision)],
+      compares: [only],
       success: [deleting(key)],
       failure: [],
     } as const;
     while (this.held()) {
       try {
-        await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        const { succeeded } = await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        if (succeeded) this.#audit.deleted(key, createRevision);
         return;
       } catch {
         // Nobody answers, or the store has no space or no leader: without renewals the lease will end.
-        await pause(AGAIN_MS);
+        await new Promise<void>((resolve) => {
+          timersOf(this.#parts).after(AGAIN_MS, resolve);
+        });
       }
     }
   }
 
-  /** Gives back the lease and all that hangs on it. */
-  async close(): Promise<void> {
+  /** Fires the signal, awaits `beforeRevoke`, and revokes the lease, which deletes the keys that are attached to it. */
+  async close(beforeRevoke?: () => Promise<void>): Promise<void> {
     if (this.signal.aborted) return;
     this.#stop(new LostError('the coordination was closed'));
+    await beforeRevoke?.();
     // When nobody answers, the lease ends by itself.
     await this.#parts.store.revoke(this.lease).catch(() => undefined);
   }
@@ -190,7 +206,7 @@ export class Session {
         if (doubt === undefined) throw isGone ? this.#reason : error;
         if (this.held() && !isRefused && tries < WRITE_TRIES) continue;
         if (makesKey)
-          this.#lose(`the lease was given up, since a write under it has no known outcome: ${doubt.message}`);
+          this.#lose(`the lease was abandoned because a write attached to it has an unknown outcome: ${doubt.message}`);
         throw doubt;
       }
     }
@@ -202,42 +218,55 @@ export class Session {
   }
 
   #renewLater(ms: number): void {
-    this.#renewal = setTimeout(() => void this.#renew(), ms).unref();
+    this.#renewal = timersOf(this.#parts).after(ms, () => void this.#renew());
+    this.#renewal.keepAlive(false);
   }
 
   async #renew(): Promise<void> {
     const { store } = this.#parts;
     const asked = this.#clock.now();
-    const guarded = [...this.#keys];
     try {
       const ttlSeconds = await store.renew(this.lease, Math.max(1, this.#clock.remainingMs()));
       if (!this.held()) return;
       if (ttlSeconds === 0) return this.#lose(GONE);
       this.#clock.renewed(asked, ttlSeconds);
-      if (guarded.length > 0) this.#compare(guarded, await store.keysOf(this.lease));
       this.#renewLater(this.#untilRenewal(ttlSeconds));
+      if (!this.#isAuditing) void this.#auditKeys();
     } catch {
       // Why does not matter: either a later try succeeds, or the lease ends.
       if (this.held()) this.#renewLater(AGAIN_MS);
     }
   }
 
+  /** Beside the renewals, so that a slow read does not cost the lease. */
+  async #auditKeys(): Promise<void> {
+    const { store } = this.#parts;
+    const guarded = [...this.#keys];
+    this.#isAuditing = true;
+    try {
+      if (await this.#audit.hasLostWrites(store)) this.#lose(RESTORED);
+      else if (guarded.length > 0) this.#compare(guarded, await store.keysOf(this.lease));
+    } catch {
+      // The audit is repeated after the next renewal.
+    }
+    this.#isAuditing = false;
+  }
+
   #compare(guarded: readonly (readonly [string, (error: LostError) => void])[], there: readonly Uint8Array[]): void {
     const names = new Set(there.map(binaryText));
     for (const [name, onGone] of guarded)
-      if (!names.has(name) && this.#keys.get(name) === onGone) onGone(new LostError('somebody deleted its key'));
+      if (!names.has(name) && this.#keys.get(name) === onGone) onGone(new LostError('its key was deleted'));
   }
 
   #watchEnd(): void {
-    this.#end = setTimeout(
+    const timers = timersOf(this.#parts);
+    this.#end = timers.after(Math.max(1, Math.ceil(this.#clock.remainingMs())), () =>
       // After a blocked event loop, an answer of the store may wait in a socket: it is read first.
-      () =>
-        setImmediate(() => {
-          if (this.held()) this.#watchEnd();
-        }),
-      Math.max(1, Math.ceil(this.#clock.remainingMs())),
+      timers.soon(() => {
+        if (this.held()) this.#watchEnd();
+      }),
     );
-    if (this.#keys.size === 0) this.#end.unref();
+    if (this.#keys.size === 0) this.#end.keepAlive(false);
   }
 
   #lose(why: string): void {
@@ -248,8 +277,8 @@ export class Session {
   }
 
   #stop(error: LostError): void {
-    clearTimeout(this.#renewal);
-    clearTimeout(this.#end);
+    this.#renewal?.cancel();
+    this.#end?.cancel();
     this.#lost.abort(error);
   }
 }
@@ -259,13 +288,8 @@ function revisionIn([found]: readonly KvResult[]): Revision {
   return found?.kind === 'range' ? (found.kvs[0]?.modRevision ?? 0) : 0;
 }
 
-const GONE = 'the store has ended the lease';
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
-}
+const RESTORED = 'the store has lost writes of this process: it was restored from a backup, or their keys were deleted';
+const GONE = 'the store expired or revoked the lease';
 
 /** Each lock listens to its session, and a process may have thousands. */
 export function manyListeners(controller: AbortController): AbortController {

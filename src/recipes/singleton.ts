@@ -1,18 +1,24 @@
 /** A service that runs in one of the processes. */
 import type { Context } from './context.ts';
-import { uncaught } from './errors.ts';
+import { errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
 import { takeTurn } from './line.ts';
 import { isOutage, pause } from './patience.ts';
+import { backoffMs } from './retry-policy.ts';
 
 /** Before this process takes part again after its service has ended: the next one has its turn first. */
 const AGAIN_MS = 1_000;
+/** A service that ran for this long before it failed starts again with the shortest back-off. */
+const STABLE_MS = 60_000;
 
 /** Runs until `signal` fires. */
 export type Service = (term: Term) => Promise<void> | void;
 
 export interface SingletonOptions {
-  /** What the service throws, and refusals of the store; uncaught unless given. */
+  /**
+   * Receives errors that the service throws, and requests that the store rejects. Default: they are emitted as process
+   * warnings.
+   */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -44,19 +50,29 @@ export class Singleton implements AsyncDisposable {
     await this.stop();
   }
 
-  async #run(service: Service, { onError = uncaught }: SingletonOptions): Promise<void> {
+  async #run(service: Service, { onError }: SingletonOptions): Promise<void> {
+    const report = errorReporter(`singleton ${this.name}`, onError);
+    const { clocks } = this.#context;
     const { signal } = this.#ended;
     const place = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me };
     const room = this.#context.room('singleton', this.name);
-    while (!signal.aborted && !this.#context.closed.aborted) {
+    for (let failures = 0; !signal.aborted && !this.#context.closed.aborted; ) {
+      let startedAt: number | undefined;
       try {
         await using turn = await takeTurn(this.#context, { ...place, room }, { signal });
         this.#turn = turn;
-        await this.#serve(turn, service).catch(onError);
+        startedAt = clocks.monotonic();
+        await this.#serve(turn, service);
+        failures = 0;
       } catch (error) {
-        if (!signal.aborted && !this.#context.closed.aborted && !isOutage(error)) onError(error);
+        // Whatever the service throws is a failure, even the error of an outage.
+        if (startedAt !== undefined || !(signal.aborted || this.#context.closed.aborted || isOutage(error))) {
+          failures = startedAt !== undefined && clocks.monotonic() - startedAt >= STABLE_MS ? 1 : failures + 1;
+          report(error);
+        }
       }
-      if (!signal.aborted) await pause(this.#context, AGAIN_MS, signal).catch(() => undefined);
+      const delayMs = Math.max(AGAIN_MS, backoffMs(failures));
+      if (!signal.aborted) await pause(this.#context, delayMs, signal).catch(() => undefined);
     }
   }
 

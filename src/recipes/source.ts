@@ -11,20 +11,39 @@ import {
   text,
 } from '../base/arguments.ts';
 import { FunkError } from '../base/errors.ts';
+import { CREDENTIALS } from '../client/client-arguments.ts';
+import type { ClusterCredentials } from '../client/client-options.ts';
+import { type LocalProcesses, localProcesses } from '../io/platform/local-processes.ts';
+import type { ClusterTls } from '../io/tls/secure-options.ts';
 import type { EtcdCertificateFiles } from '../io/transport/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import { TAG_EP_CLIENT } from '../model/tags.ts';
+import { TAG_EP_CLIENT, TAG_EP_SERF } from '../model/tags.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
-  /** `host:port`, or a host alone for port 2379; with `https://` in front for TLS. */
+  /** The addresses of the store, each as `host:port`, or as `host` for port 2379. The prefix `https://` selects TLS. */
   readonly endpoints: readonly string[];
+  /** The user name, for a store that has authentication enabled. Default: none. */
   readonly user?: string;
+  /** The password of `user`. Default: empty. */
   readonly password?: string;
+  /**
+   * The credentials for a secured funknode cluster, as `readCredential` from `funknode/client` returns them, instead of
+   * certificate files. Default: none.
+   */
+  readonly credentials?: ClusterCredentials;
+}
+
+/** A source with URLs as its endpoints. */
+export interface ResolvedSource extends StoreAddress {
+  /** The current TLS settings of a secured embedded node. */
+  readonly nodeTls?: () => ClusterTls | undefined;
 }
 
 /** A node of this process. */
 export interface NodeWithClients {
   view(): { readonly endpoints: ReadonlyMap<string, Endpoint> };
+  /** Defined when the node is secured. */
+  readonly tls?: ClusterTls | undefined;
 }
 
 export type StoreSource = NodeWithClients | string | readonly string[] | StoreAddress;
@@ -39,7 +58,7 @@ const CLIENT_PORT = 2379;
 const address: Check = fields({
   endpoints: listOf(text),
   ...{ caFile: optional(text), certFile: optional(text), keyFile: optional(text) },
-  ...{ user: optional(text), password: optional(text) },
+  ...{ user: optional(text), password: optional(text), credentials: optional(CREDENTIALS) },
 });
 const isNode = (value: unknown): value is NodeWithClients => isObject(value) && typeof value['view'] === 'function';
 
@@ -51,21 +70,50 @@ export const SOURCE: Check = either(
   [isObject, address],
 );
 
-/** Throws at once for addresses that cannot be used. The result finds the present address of a node. */
-export function addressOf(source: StoreSource): () => StoreAddress {
-  if (isNode(source)) return () => ({ endpoints: [endpointOf(source)] });
+/** Throws immediately for a source that cannot be used. The returned function finds the current address of a node. */
+export function resolveSource(source: StoreSource, credentials?: ClusterCredentials): () => ResolvedSource {
+  if (isNode(source)) {
+    if (credentials === undefined) return () => resolveNode(source);
+    throw new InvalidArgumentError(
+      'options.credentials is for remote stores: an embedded node uses its own certificate',
+    );
+  }
   const given: StoreAddress =
     typeof source === 'string' ? { endpoints: [source] } : 'endpoints' in source ? source : { endpoints: source };
-  if (given.endpoints.length === 0) throw new InvalidArgumentError('there must be an endpoint at least');
-  const isSecure = given.caFile !== undefined || given.certFile !== undefined;
-  const checked = { ...given, endpoints: given.endpoints.map((endpoint) => urlOf(endpoint, isSecure)) };
-  return () => checked;
+  if (credentials !== undefined && given.credentials !== undefined)
+    throw new InvalidArgumentError('pass source.credentials or options.credentials, not both');
+  const resolved = resolveAddress({ ...given, ...(credentials && { credentials }) });
+  return () => resolved;
 }
 
-function endpointOf(node: NodeWithClients): string {
+/** Undefined for a remote store, whose clients may be on machines that look identical. */
+export function processesBeside(source: StoreSource): LocalProcesses | undefined {
+  return isNode(source) ? localProcesses(() => source.view().endpoints.get(TAG_EP_SERF)?.host) : undefined;
+}
+
+function resolveAddress(given: StoreAddress): ResolvedSource {
+  if ('authorities' in given)
+    throw new InvalidArgumentError(
+      'source is a credential, whose endpoints are management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
+    );
+  if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
+  const { credentials, caFile, certFile } = given;
+  const hasFiles = caFile !== undefined || certFile !== undefined;
+  const hasAuthorities = credentials !== undefined && credentials.authorities.length > 0;
+  if (hasFiles && hasAuthorities) throw new InvalidArgumentError('pass credentials or certificate files, not both');
+  const endpoints = given.endpoints.map((endpoint) => urlOf(endpoint, hasFiles || hasAuthorities));
+  const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
+  if (hasAuthorities && plain !== undefined)
+    throw new InvalidArgumentError(`${plain} does not use TLS, which the credentials require: remove "http://"`);
+  return { ...credentials?.login, ...given, endpoints };
+}
+
+function resolveNode(node: NodeWithClients): ResolvedSource {
   const endpoint = node.view().endpoints.get(TAG_EP_CLIENT);
-  if (endpoint !== undefined) return `http://${formatEndpoint(endpoint)}`;
-  throw new NoClientEndpointError('the node serves no clients: it must have started, and have a client endpoint');
+  if (endpoint === undefined)
+    throw new NoClientEndpointError('the node is not serving clients: it must be started and have a client endpoint');
+  if (node.tls === undefined) return { endpoints: [`http://${formatEndpoint(endpoint)}`] };
+  return { endpoints: [`https://${formatEndpoint(endpoint)}`], nodeTls: () => node.tls };
 }
 
 function urlOf(endpoint: string, isSecure: boolean): string {

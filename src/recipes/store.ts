@@ -12,6 +12,7 @@ import type {
   StoreTransaction,
 } from '../model/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
+import { StoreRefusedError } from './errors.ts';
 
 /**
  * Calls go to another endpoint when one does not answer, for `limitMs` or 10 seconds; then they reject with an UnreachableError. A refusal is a StoreRefusedError.
@@ -28,10 +29,13 @@ export interface Store {
   revoke(lease: LeaseId): Promise<void>;
   /** The keys that hang on the lease. */
   keysOf(lease: LeaseId): Promise<readonly Uint8Array[]>;
-  /** Goes on by itself after lost connections. The last outcome is `compacted` or `ended`. Returns the function that ends it. */
-  watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void;
+  /** Every outcome but `events` is the last one. An outage is silent until the store answers again. Returns the function that ends the watch. */
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void;
   close(): void;
 }
+
+/** `reconnected`: the connection was lost and the store answers again. It may have been restored meanwhile, so revisions from before prove nothing. */
+export type StoreWatchOutcome = WatchOutcome | { readonly kind: 'reconnected' };
 
 export interface ReadAnswer {
   /** Of the store at the read. */
@@ -45,6 +49,11 @@ export interface TxnAnswer {
   readonly results: readonly KvResult[];
   /** There was an earlier attempt without an answer: what is seen may be its own effect. */
   readonly isRepeated: boolean;
+}
+
+/** The revision of a read is not in the store: it was compacted, or the store was restored to an earlier one. */
+export function isMissingRevision(error: unknown): boolean {
+  return error instanceof StoreRefusedError && /required revision (has been compacted|is a future)/.test(error.message);
 }
 
 // Parts of requests.

@@ -6,20 +6,22 @@ import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
 import { entryOf } from '../handle/kv-entries.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
-import { StoreRefusedError } from './errors.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, lossOf } from './hold.ts';
 import { pause } from './patience.ts';
-import { created, deleting, putting, reading, unchanged } from './store.ts';
+import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
 
 /** After a lost race, so that not all try again at once. */
 const AFTER_RACE_MS = 5;
 const AFTER_RACE_MS_MAX = 200;
-const COMPACTED = /required revision has been compacted/;
 
 export interface TransactionOptions {
+  /** Aborts the call, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal;
-  /** Write only while this is held: rejects with its LostError otherwise. */
+  /**
+   * A lock, permit or leadership that must still be held when the transaction commits; otherwise it rejects with a
+   * `LostError`. Default: none.
+   */
   readonly holding?: Hold;
 }
 
@@ -92,7 +94,7 @@ export async function transaction<T>(
       const result = await run(tx);
       if (await tx.commit(holding)) return result;
     } catch (error) {
-      if (!(error instanceof StoreRefusedError && COMPACTED.test(error.message))) throw error;
+      if (!isMissingRevision(error)) throw error;
     }
     if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
       throw lossOf(holding);

@@ -6,9 +6,11 @@ import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 
 export interface WaitOptions {
-  /** Aborting ends the wait: the call rejects with the reason, and nothing is held. */
+  /** Aborts the wait. The call then rejects with the reason of the signal, and holds nothing. */
   readonly signal?: AbortSignal;
-  /** How long to wait for the turn, in milliseconds; 0: only if it is free. Without limit unless given. */
+  /**
+   * How long to wait, in milliseconds. With 0, the call succeeds only if it does not have to wait. Default: no limit.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -42,10 +44,10 @@ export class Waiting {
     if (leftMs <= 0) return false;
     return await abortable<boolean>(this.#signal, (resolve, reject) => {
       const late = (): void => finish(() => resolve(false));
-      const timer = leftMs > TIMER_MS_MAX ? undefined : setTimeout(late, leftMs);
+      const timer = leftMs > TIMER_MS_MAX ? undefined : this.#context.timers.after(leftMs, late);
       const onOther = (): void => finish(() => reject(other.reason));
       const finish = (settle: () => void): void => {
-        clearTimeout(timer);
+        timer?.cancel();
         other.removeEventListener('abort', onOther);
         end();
         settle();

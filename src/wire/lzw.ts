@@ -72,7 +72,7 @@ export function lzwDecompress(input: Uint8Array, outputBytesMax: number): Uint8A
   for (;;) {
     while (pendingBits < width) {
       const byte = input[at];
-      if (byte === undefined) throw new DecodeError('compressed bytes end without the end code');
+      if (byte === undefined) throw new DecodeError('compressed data ends without the end code');
       at += 1;
       pending |= byte << pendingBits;
       pendingBits += 8;
@@ -88,9 +88,9 @@ export function lzwDecompress(input: Uint8Array, outputBytesMax: number): Uint8A
       last = NO_CODE;
       continue;
     }
-    if (code > high) throw new DecodeError('compressed bytes hold a code that was never made');
+    if (code > high) throw new DecodeError('compressed data contains an undefined code');
     if (code === high && code > END && last === NO_CODE)
-      throw new DecodeError('compressed bytes use a code before it is made');
+      throw new DecodeError('compressed data uses a code before it is defined');
     table.emit({ code, last, high });
     last = code;
     high += 1;
@@ -154,8 +154,7 @@ class CodeTable {
 
   #reserve(count: number): void {
     const wanted = this.#size + count;
-    if (wanted > this.#outputBytesMax)
-      throw new DecodeError(`decompressed bytes are more than ${this.#outputBytesMax}`);
+    if (wanted > this.#outputBytesMax) throw new DecodeError(`decompressed data exceeds ${this.#outputBytesMax} bytes`);
     if (wanted <= this.#out.length) return;
     const grown = new Uint8Array(Math.min(this.#outputBytesMax, Math.max(wanted, this.#out.length * 2)));
     grown.set(this.#out.subarray(0, this.#size));

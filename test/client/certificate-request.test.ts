@@ -70,7 +70,7 @@ describe('a certificate by a token', () => {
     assert.equal(renewed.authority, undefined);
     const foreign = new TestAuthority(ours.domain).node('n9').material;
     const pretended = { ...foreign, authorities: follower.authorities };
-    await assert.rejects(renewedCertificate(at, pretended, SUBJECT, { now: Date.now() }), /show the certificate/);
+    await assert.rejects(renewedCertificate(at, pretended, SUBJECT, { now: Date.now() }), /present the certificate/);
   });
 
   it('is refused with the reason of the cluster', async () => {
@@ -85,15 +85,17 @@ describe('a certificate by a token', () => {
       await certificateByToken(await secured(identity), token, SUBJECT, { now });
     await assert.rejects(ask(others.node('n1')), {
       name: WrongAuthorityError.name,
-      message: /another cluster than the token/,
+      message: /a different cluster than the token/,
     });
-    await assert.rejects(ask(ours.user('root')), { name: WrongAuthorityError.name, message: /is not a node/ });
-    await assert.rejects(ask(ours.node('n1'), Date.now() - 2 * DAY_MS), { message: /not valid yet by the clock/ });
+    await assert.rejects(ask(ours.user('root')), { name: WrongAuthorityError.name, message: /is not a cluster node/ });
+    await assert.rejects(ask(ours.node('n1'), Date.now() - 2 * DAY_MS), {
+      message: /not valid yet according to this machine's clock/,
+    });
     const pretender = new TestAuthority(ours.domain).node('n1');
     const [own = ''] = pretender.material.certificate.split(/(?=-----BEGIN)/);
     pretender.replace({ ...pretender.material, certificate: own + ours.authority.certificate });
     await assert.rejects(ask(pretender), WrongAuthorityError);
-    await assert.rejects(ask(undefined), { name: NodeNotReachedError.name, message: /is no secured node/ });
+    await assert.rejects(ask(undefined), { name: NodeNotReachedError.name, message: /is not a secured node/ });
   });
 
   it('names why nobody is reached', async () => {

@@ -47,7 +47,7 @@ async function untilDone(call: () => Promise<unknown>): Promise<void> {
 
 it('a reader without credentials is told so, and does not wait for a secured cluster for ever', async () => {
   await using reader = openClusterReader(node.address);
-  await assert.rejects(reader.ready(), /secured cluster, and the client has no credentials/);
+  await assert.rejects(reader.ready(), /secured cluster, but the client has no credentials/);
 });
 
 it('whose clock is far behind is told to set it', async () => {
@@ -60,7 +60,7 @@ it('whose clock is far behind is told to set it', async () => {
   const { material: credentials } = ours.user('root');
   await assert.rejects(
     connectManagement(address, { ...PATIENT, credentials }),
-    /not valid yet by the clock of this machine, .* set the clock here, or there/,
+    /not valid yet according to this machine's clock, .* correct the clock on one of the two machines/,
   );
   await server.close();
 });
@@ -95,7 +95,7 @@ describe('the credentials of a client that runs for long', { timeout: 120_000 },
     identity.replace(next.node('n1').material);
     const isClear = (error: unknown): boolean =>
       error instanceof CallRefusedError &&
-      /exchanged its certificate authority.* in .*shop\.json .*log in again/.test(error.message);
+      /rotated its certificate authority.* in .*shop\.json .*log in again/.test(error.message);
     // Far more time than it needs.
     await assert.rejects(kv.get('a', { timeoutMs: 100_000 }), isClear);
     await assert.rejects(client.status(), isClear);

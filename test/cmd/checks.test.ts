@@ -8,6 +8,7 @@ import {
   type Thresholds,
   worstOf,
 } from '../../cmd/funkctl/checks.ts';
+import { plainLines } from '../../cmd/funkctl/commands/check.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 
 const LIMITS: Thresholds = {
@@ -54,6 +55,11 @@ function grades(
 }
 
 describe('a check of the cluster', () => {
+  it('explains the voters figure of the performance data in the first line', () => {
+    const [summary] = plainLines('ok', [{ name: 'voters', grade: 'ok', text: '3 voters: 1 can fail', value: 1 }]);
+    assert.match(summary ?? '', /^FUNKNODE OK - .*3 voters: 1 can fail \| voters=1$/);
+  });
+
   it('finds nothing where all is well', () => {
     assert.deepEqual(grades({}), { all: 'ok' });
   });

@@ -12,6 +12,7 @@ import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { NodeView, Waiting } from '../../src/model/node-view.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
 import { ConfigError, resolveNodeConfig } from '../../src/config/node-config.ts';
+import { InvariantError } from '../../src/base/assert.ts';
 
 class Lines implements Log {
   readonly isText = true;
@@ -117,8 +118,8 @@ describe('what a node tells', () => {
     node.emit({ kind: 'queryAck', query: 1, from: 'n2' });
     assert.deepEqual(log.lines, [
       'debug endpointChanged ep.shop of n2 added: 10.0.0.1:80',
-      'debug shardsReleasing releases 3 shards for shard map 9',
-      'debug shardsStarted serves 3 more shards, fencing token 10',
+      'debug shardsReleasing releasing 3 shards for shard map 9',
+      'debug shardsStarted serving 3 more shards, fencing token 10',
       'debug userEvent user event deploy, 2 bytes',
     ]);
   });
@@ -172,7 +173,7 @@ describe('what a node tells', () => {
     assert.equal(lineFor(voting), 'info stateChanged state Voting (was Operational)', 'the view is of a later state');
     node.dataDir = '/srv/n1';
     assert.match(lineFor({ kind: 'storageRoomChanged', room: 'full' }), /^error .* disk of \/srv\/n1 is full: .* free/);
-    assert.match(lineFor({ kind: 'ailmentChanged', ailment: 'disk' }), /^error .* disk of \/srv\/n1 has been hanging/);
+    assert.match(lineFor({ kind: 'ailmentChanged', ailment: 'disk' }), /^error .* disk of \/srv\/n1 .*stalled/);
     const member = { name: 'n3', address: { host: '10.0.0.3', port: 7946 } } as Member;
     assert.match(lineFor({ kind: 'memberFailed', member }), /^warn memberFailed member n3 has failed: .* shards/);
     assert.match(lineFor({ kind: 'dropped', where: 'gossip', reason: 'noKeyFits' }), /funkctl keys list$/);
@@ -191,7 +192,7 @@ describe('what a node tells', () => {
     assert.deepEqual(log.lines, [
       'info waiting waiting (3 s); do this',
       'info waiting waiting for etcd (3 s); do this',
-      'info waiting another cluster has the same name, and this does not end by itself (3 s); do this',
+      'info waiting another cluster has the same name, which requires manual intervention (3 s); do this',
     ]);
   });
 
@@ -247,7 +248,7 @@ describe('the banner', () => {
     for (const part of ['funknode 1.2.3', 'n1 (voter)', 'shop', '127.0.0.1 (lo)', '127.0.0.1:7946', 'in memory']) {
       assert.ok(text.includes(part), part);
     }
-    assert.match(text, /npx funkctl status --endpoint 127\.0\.0\.1:7948\n/);
+    assert.match(text, / {2}(?:npx --no "?--"? )?funkctl status --endpoint 127\.0\.0\.1:7948\n/);
     assert.match(text, / http:\/\/127\.0\.0\.1:7950\/metrics/);
     const secured = bannerText({ ...facts, isSecured: true });
     assert.ok(secured.includes('https://127.0.0.1:7950/metrics') && secured.includes('TLS on every port'));
@@ -300,7 +301,9 @@ describe('exit codes', () => {
     assert.equal(exitCodeOf(new ConfigError(['x'])), 78);
     assert.equal(exitCodeOf(error('EADDRINUSE')), 78);
     assert.equal(exitCodeOf(new Error('x', { cause: Object.assign(new Error('y'), { exitCode: 65 }) })), 65);
-    assert.equal(exitCodeOf(new Error('x')), 70);
-    assert.equal(exitCodeOf('x'), 70);
+    assert.equal(exitCodeOf(new InvariantError('x')), 70);
+    assert.equal(exitCodeOf(Object.assign(new Error('x', { cause: error('EMFILE') }), { exitCode: 74 })), 71);
+    for (const other of [new Error('x'), 'x', Object.assign(new Error('x'), { exitCode: 70 })])
+      assert.equal(exitCodeOf(other), 1);
   });
 });

@@ -4,5 +4,5 @@ import { sentenceOf } from '../../cmd/funknode/logging.ts';
 
 it('the message of a JSON line is a sentence, not the name of its event', () => {
   assert.equal(sentenceOf('security', { text: 'the cluster is secured' }), 'the cluster is secured');
-  assert.equal(sentenceOf('audit', { method: 'Drain' }), 'a request of management or of a user');
+  assert.equal(sentenceOf('audit', { method: 'Drain' }), 'management or user request');
 });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { LogFile } from '../../cmd/funknode/log-file.ts';
-import { objectsIn } from '../../cmd/funknode/objects.ts';
+import { readObjects } from '../../cmd/funknode/object-files.ts';
 import { readFileSync } from 'node:fs';
 
 function inFolder<Result>(work: (folder: string) => Result): Result {
@@ -21,7 +21,7 @@ describe('initial objects', () => {
     inFolder((folder) => {
       const said: string[] = [];
       writeFileSync(join(folder, 'o.yaml'), text);
-      const found = objectsIn(join(folder, 'o.yaml'), { say: (_level, _event, line) => void said.push(line) });
+      const found = readObjects([join(folder, 'o.yaml')], { say: (_level, _event, line) => void said.push(line) });
       return { found: Object.fromEntries(found), said };
     });
 
@@ -36,12 +36,42 @@ describe('initial objects', () => {
     assert.deepEqual(read(JSON.stringify(dump, null, 2)).found, dump);
   });
 
+  it('are not taken for a dump when the name is missing', () => {
+    for (const text of ['kind: HTTPServer\nhost: a\n', '{"kind": "HTTPServer", "host": "a"}']) {
+      const { found, said } = read(text);
+      assert.deepEqual(found, {});
+      assert.match(said.join(), /a map with a name.* at 1:1 has none/);
+    }
+  });
+
+  it('may be a dump with an object called "name", or with a value that is not JSON', () => {
+    for (const dump of [
+      { name: '{"name":"name"}', b: '{"port":1}' },
+      { demo: '{"name":"demo"}', note: 'text' },
+    ])
+      assert.deepEqual(read(JSON.stringify(dump)).found, dump);
+  });
+
+  it('keep every digit of their numbers', () => {
+    const { found } = read('name: a\nn: [9007199254740993, 0xFFFFFFFFFFFFFFFF, +.12345678901234567890, 1e400, 1.50]\n');
+    assert.deepEqual(found, {
+      a: '{"name":"a","n":[9007199254740993,18446744073709551615,0.12345678901234567890,1e400,1.5]}',
+    });
+    assert.match(read('name: a\nn: .inf\n').said.join(), /o\.yaml:2:4: JSON has no number \.inf/);
+  });
+
+  it('with the same name cause a warning', () => {
+    const { found, said } = read('name: a\nn: 1\n---\nname: a\nn: 2\n');
+    assert.deepEqual(found, { a: '{"name":"a","n":2}' });
+    assert.match(said.join(), /object a is defined more than once/);
+  });
+
   it('that make no sense are told, and the others are taken', () => {
     const { found, said } = read('name: demo\n---\n- a\n---\nport: 1\n');
     assert.deepEqual(found, { demo: '{"name":"demo"}' });
     assert.equal(said.length, 2);
-    assert.match(said[0] ?? '', /o\.yaml: an object is a map with a name/);
-    assert.match(read('a: [1\n').said.join(), /o\.yaml: /);
+    assert.match(said[0] ?? '', /o\.yaml: an object must be a map with a name/);
+    assert.match(read('a: [1\n').said.join(), /o\.yaml:\d+:\d+: /);
   });
 });
 
@@ -52,5 +82,16 @@ it('the log in a file keeps to its size, with the file before it', () => {
     assert.equal(readFileSync(join(folder, 'log/funknode.log.1'), 'utf8'), 'one\ntwo two two\n');
     assert.equal(readFileSync(join(folder, 'log/funknode.log'), 'utf8'), 'three\n');
     assert.throws(() => new LogFile(join(folder, 'log/funknode.log')), /log-dir: /);
+    log.destroy();
+  });
+});
+
+it('the log in a file loses no line while it cannot be rotated', () => {
+  inFolder((folder) => {
+    mkdirSync(join(folder, 'funknode.log.1', 'in-the-way'), { recursive: true });
+    const log = new LogFile(folder, 2);
+    for (const line of ['one\n', 'two\n']) log.write(line);
+    log.destroy();
+    assert.equal(readFileSync(join(folder, 'funknode.log'), 'utf8'), 'one\ntwo\n');
   });
 });

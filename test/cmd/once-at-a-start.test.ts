@@ -9,6 +9,7 @@ import { askForUpgrade } from '../../cmd/funknode/commands/upgrade.ts';
 import { ConfigError, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { openDataDirectory } from '../../src/io/storage/data-directory.ts';
 import { runningProcess } from '../../src/offline.ts';
+import { skipOnWindows } from '../tools/platform-needs.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'funknode-once-'));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -30,16 +31,21 @@ describe('--signal-upgrade', () => {
     assert.equal(await runningProcess(folder), process.pid);
     await data.release();
     assert.equal(await runningProcess(folder), undefined);
-    const config = resolveNodeConfig({ interface: '127.0.0.1', dataDir: folder, bootstrap: true });
-    assert.match(await refusal(askForUpgrade(config)), /^signal-upgrade: no node runs on .*locked$/);
   });
 
-  it('asks for a data directory when several nodes run', async () => {
+  it('refuses when no node is running on the data directory', { skip: skipOnWindows('SIGUSR2') }, async () => {
+    const folder = join(root, 'unlocked');
+    await (await openDataDirectory(folder)).release();
+    const config = resolveNodeConfig({ interface: '127.0.0.1', dataDir: folder, bootstrap: true });
+    assert.match(await refusal(askForUpgrade(config)), /^signal-upgrade: no node is running on .*unlocked$/);
+  });
+
+  it('asks for a data directory when several nodes run', { skip: skipOnWindows('SIGUSR2') }, async () => {
     const folders = ['1', '2'].map((slot) => join(root, 'state/funknode/shop', slot));
     const open = await Promise.all(folders.map((folder) => openDataDirectory(folder)));
     const config = resolveNodeConfig({ interface: '127.0.0.1', bootstrap: true });
     const said = await refusal(askForUpgrade({ ...config, dataRoot: join(root, 'state') }));
-    assert.match(said, /several nodes run here, on .*1, .*2: name one by --data-dir/);
+    assert.match(said, /several nodes .* on .*1, .*2: .*--data-dir/);
     await Promise.all(open.map((data) => data.release()));
   });
 });
@@ -49,7 +55,7 @@ describe('--force-new-cluster', () => {
     forceOnce(resolveNodeConfig({ interface: '127.0.0.1', ...options }));
 
   it('needs the data of a voter', async () => {
-    assert.match(await refusal(force({ bootstrap: true })), /give --data-dir/);
+    assert.match(await refusal(force({ bootstrap: true })), /specify --data-dir/);
     assert.match(await refusal(force({ role: 'non-voter', join: 'a' })), /this node is a non-voter/);
   });
 

@@ -24,5 +24,8 @@ it('the data directory of the only voter of a secured cluster is found, and of s
   dataOf('shop', '2', 'node.pem');
   assert.equal(onlyVoterDirectory(home), voter);
   const other = dataOf('bank', '1', 'authority.pem');
-  assert.throws(() => onlyVoterDirectory(home), new RegExp(`several voters .*: ${other}, ${voter}; give`));
+  assert.throws(
+    () => onlyVoterDirectory(home),
+    ({ message }: Error) => message.includes('several voters') && message.includes(`: ${other}, ${voter}; specify`),
+  );
 });

@@ -53,8 +53,8 @@ describe('funkctl top', () => {
   it('begins with the verdict, and shows who owns how much', () => {
     const text = shown(stateAfter());
     assert.match(text, /^shop, as n1 sees it/);
-    assert.match(text, /All is well: Operational: 1 of 3 voters may be lost, every shard is served\./);
-    assert.match(text, /leader n1, term 4 \| 3 voters, 1 may be lost \| 3 of 3 members alive \| 300 shards/);
+    assert.match(text, /All is well: Operational: 1 of 3 voters can fail, every shard is served\./);
+    assert.match(text, /leader n1, term 4 \| 3 voters, 1 can fail \| 3 of 3 members alive \| 300 shards/);
     assert.match(text, /\nn2 +Follower +alive +a +100 +█{20}/);
   });
 
@@ -85,7 +85,7 @@ describe('funkctl top', () => {
   });
 
   it('says how old the picture is once there is no news', () => {
-    assert.match(shown(stateAfter(), 24, 'nobody answers'), /This picture is 2\.0s old: nobody answers/);
+    assert.match(shown(stateAfter(), 24, 'nobody answers'), /This data is 2\.0s old: nobody answers/);
     assert.equal(shown(new TopState()), 'Asking the cluster …');
   });
 });

@@ -7,7 +7,9 @@ import type { KvClient } from '../../src/client.ts';
 export interface Manifest {
   readonly version: string;
   readonly bin: Readonly<Record<string, string>>;
-  readonly exports: Readonly<Record<string, string | { readonly types: string; readonly default: string }>>;
+  readonly exports: Readonly<
+    Record<string, string | { readonly types?: string; readonly import?: string; readonly default: string }>
+  >;
 }
 
 export interface Build {
@@ -25,12 +27,15 @@ export function openBuild(folder: string): Build {
   return { root, manifest, funknode: program('funknode'), funkctl: program('funkctl') };
 }
 
+/** Loads an entry point as `import` would. */
+export async function importEntry<T>({ root, manifest }: Build, entry: string): Promise<T> {
+  const target = manifest.exports[entry];
+  if (typeof target !== 'object') throw new Error(`the package has no entry ${entry}`);
+  return (await import(pathToFileURL(join(root, target.import ?? target.default)).href)) as T;
+}
+
 /** A client for keys and values, as the build's own `funknode/client` makes it. */
-export async function connectKvOf({ root, manifest }: Build, endpoints: string | readonly string[]): Promise<KvClient> {
-  const entry = manifest.exports['./client'];
-  if (typeof entry !== 'object') throw new Error('the package has no entry ./client');
-  const client = (await import(pathToFileURL(join(root, entry.default)).href)) as {
-    readonly connectKv: (endpoints: string | readonly string[]) => KvClient;
-  };
+export async function connectKvOf(build: Build, endpoints: string | readonly string[]): Promise<KvClient> {
+  const client = await importEntry<{ connectKv(endpoints: string | readonly string[]): KvClient }>(build, './client');
   return client.connectKv(endpoints);
 }

@@ -6,24 +6,43 @@ import { parseArgs } from 'node:util';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, openBuild } from './build.ts';
 import { checkDocumentedCalls } from './documented-calls.ts';
+import { checkExpiringData, type Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
 import { openDataSets } from './open-data-sets.ts';
-import { releasedBuild } from './released-build.ts';
-import { checkRollingUpgrade } from './rolling-upgrade.ts';
+import { type Release, releasedBuild } from './released-build.ts';
+import { checkRollingUpgrade, UPGRADES } from './rolling-upgrade.ts';
 import { checkSurface } from './surface/surface.ts';
 
 const CHECKS: Readonly<Record<string, (build: Build) => Promise<Findings>>> = {
   surface: checkSurface,
   data: openDataSets,
   calls: checkDocumentedCalls,
-  upgrade: upgradeFromReleased,
+  expiring: (build) =>
+    checkEach(build, checkExpiringData, [
+      ['0.2.0', 'plain'],
+      ['0.2.0', 'secured'],
+    ]),
+  upgrade: (build) => checkEach(build, checkRollingUpgrade, UPGRADES),
 };
 
-async function upgradeFromReleased(build: Build): Promise<Findings> {
-  const released = releasedBuild();
-  if (typeof released !== 'string') return checkRollingUpgrade(build, released);
-  console.log(`upgrade: skipped, as ${released}`);
-  return new Findings('upgrade');
+/** Runs a check that needs a released build once for each case. */
+async function checkEach(
+  build: Build,
+  check: (build: Build, released: Build, security: Security) => Promise<Findings>,
+  cases: readonly (readonly [Release, Security])[],
+): Promise<Findings> {
+  const all = new Findings('releases');
+  for (const [release, security] of cases) {
+    const released = releasedBuild(release);
+    if (typeof released === 'string') {
+      all.fail(release, 'a build', released);
+      continue;
+    }
+    const { lines, checked } = await check(build, released, security);
+    all.lines.push(...lines);
+    all.checked += checked;
+  }
+  return all;
 }
 
 const { values, positionals } = parseArgs({

@@ -45,10 +45,7 @@ describe('an entry of the log that a newer version wrote', () => {
 
   it('stops the node, which names the version to install', async () => {
     const { index, log } = await stopsWith(new ByteWriter(32).u8(NEWER_COMMAND).text('7.3.0').u8(1).finish());
-    assert.match(
-      log,
-      new RegExp(`entry ${index} of the log cannot be read .*install version 7\\.3\\.0 or newer on this node`),
-    );
+    assert.match(log, new RegExp(`entry ${index} cannot be read .*install version 7\\.3\\.0 or newer on this node`));
   });
 
   it('or that of the other nodes, where the entry names none', async () => {

@@ -2,6 +2,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { get as httpGet } from 'node:http';
+import { get as httpsGet } from 'node:https';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -133,6 +135,8 @@ export class NodeRun {
   readonly args: readonly string[];
   readonly ports: NodePorts;
   log = '';
+  /** Its HTTP port uses TLS. */
+  isSecured = false;
   /** Of the node and of `ctl`. */
   env: Readonly<Record<string, string>> = {};
   exitCode: number | NodeJS.Signals | null | undefined;
@@ -205,8 +209,12 @@ export class NodeRun {
         const last = this.log.trim().split('\n').slice(-3).join(' | ');
         throw new Error(`${this.name} ended with ${this.exitCode}: ${last}`);
       }
-      const answer = await fetch(`${this.http}/readyz`).catch(() => undefined); // nobody listens yet
-      return answer?.status === 200;
+      const get = this.isSecured ? httpsGet : httpGet;
+      const options = { host: '127.0.0.1', port: this.ports.http, path: '/readyz', rejectUnauthorized: false };
+      return await new Promise((resolve) => {
+        const request = get({ ...options, agent: false }, (response) => resolve(response.resume().statusCode === 200));
+        request.on('error', () => resolve(false)); // The port is not open yet.
+      });
     };
     await until(`${this.name} is ready`, isReady, timeoutMs);
   }

@@ -1,6 +1,6 @@
 /**
  * For a release: writes what this build offers and leaves on disk to `surface/VERSION.json` and `data/VERSION/`, which later versions are compared with.
- * `node dist/test/compat/record.js VERSION`, where VERSION is the commit of the release. Takes a minute or two.
+ * `node dist/test/compat/record.js VERSION`, where VERSION is the commit of the release; a built checkout of it may follow, if it is not this one. Takes a minute or two.
  */
 import {
   closeSync,
@@ -36,7 +36,7 @@ if (!/^[0-9a-f]{7}$/u.test(version)) {
   console.error('give the first seven digits of the commit that is released');
   process.exit(2);
 }
-const build: Build = openBuild(ROOT);
+const build: Build = openBuild(process.argv[3] ?? ROOT);
 const target: string = join(DATA, version);
 mkdirSync(target, { recursive: true });
 
@@ -76,9 +76,9 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   node.start(['--bootstrap']);
   await node.ready();
   const kv = await connectKvOf(build, node.management);
-  // 32 MiB of entries make the node write a snapshot.
+  // 32 to 48 MiB of entries make the node write a snapshot.
   const page = 'a page of text that stays the same, '.repeat(29_127);
-  for (let round = 1; round <= 34; round += 1) await kv.put('large', `${round}: ${page}`);
+  for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
   const snapshots = (): string[] => readdirSync(join(folder, 'ada', 'snap')).filter((name) => name.endsWith('.snap'));
   await until('a snapshot is written', async () => snapshots().length > 0);
   await putManyKinds(kv);

@@ -1,18 +1,22 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { budget } from '../budget.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { openBuild } from './build.ts';
-import { releasedBuild } from './released-build.ts';
-import { checkRollingUpgrade } from './rolling-upgrade.ts';
+import { releasedBuildOrSkip } from './released-build.ts';
+import { checkRollingUpgrade, UPGRADES } from './rolling-upgrade.ts';
 
-it('upgrades a running cluster of the released version node by node, and takes one back a step', async (t) => {
-  const released = releasedBuild();
-  if (typeof released === 'string') {
-    assert.notEqual(process.env['FUNKNODE_PEERS'], 'required', released);
-    t.skip(released);
-    return;
-  }
-  const { lines, checked } = await checkRollingUpgrade(openBuild(ROOT), released);
-  assert.deepEqual(lines, []);
-  assert.ok(checked > 100, `${checked} checks`);
+/** Each upgrade takes over a minute of CPU time, so only the long run has both kinds for one release. */
+const CHECKED: typeof UPGRADES = budget({
+  full: UPGRADES.filter(([release, security]) => release !== '0.2.0' || security === 'secured'),
+  long: UPGRADES,
 });
+
+for (const [release, security] of CHECKED)
+  it(`upgrades a ${security} cluster of ${release} node by node, and downgrades one node in between`, async (t) => {
+    const released = releasedBuildOrSkip(t, release);
+    if (released === undefined) return;
+    const { lines, checked } = await checkRollingUpgrade(openBuild(ROOT), released, security);
+    assert.deepEqual(lines, []);
+    assert.ok(checked > 100, `${checked} checks`);
+  });

@@ -1,20 +1,32 @@
 /**
- * Three voters of the released version are upgraded one by one while keys are written and requests are served, and one is taken back a step: no write is lost,
- * none takes effect twice, no request fails, no shard has two owners, and no node ends by itself. Requests of etcd's clients, which the released version cannot
- * read in the log, are refused up to the last upgrade. A node of the released version that comes later is kept out, and does not end. The long test also
- * secures the cluster then.
+ * Three voters of a released version are upgraded one by one while keys are written and requests are served, and one is downgraded in between. No write is
+ * lost or applied twice, no request fails, no shard has two owners, and no node exits.
+ *
+ * From 0.2.0, plain or secured, etcd's clients are served throughout and all replicas agree. 0.1.0 cannot read their requests in the log, so they are refused
+ * until the last upgrade, and a node of 0.1.0 that comes later is kept out without exiting. The long test then also secures that cluster.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { connectKv, openClusterReader, readCredential, shardFetch } from '../../src/client.ts';
+import { type Credential, connectKv, openClusterReader, readCredential, shardFetch } from '../../src/client.ts';
 import type { NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
 import { KvLoad } from '../e2e/kv-load.ts';
 import { type Answer, conflicts } from '../e2e/ownership-poll.ts';
 import type { Build } from './build.ts';
 import type { NodeStatusJson } from './data-sets.ts';
+import { EtcdGateway } from './etcd-gateway.ts';
+import type { Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
 import { freePort, NodeRun, scratchFolder, until } from './program-runs.ts';
+import type { Release } from './released-build.ts';
+import { checkReplicasAgree } from './replica-agreement.ts';
+
+/** 0.1.0 cannot be secured. */
+export const UPGRADES: readonly (readonly [Release, Security])[] = [
+  ['0.1.0', 'plain'],
+  ['0.2.0', 'plain'],
+  ['0.2.0', 'secured'],
+];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
 const SHARDS = 60;
@@ -23,12 +35,12 @@ const NAMES = ['a', 'b', 'c'];
 const PAUSE_MS = 25;
 /** Before and after each change of a version. */
 const STEADY_MS = 1_500;
-/** Then the cluster is secured, which takes three more restarts. */
-const IS_SECURED: boolean = budget({ full: false, long: true });
+/** Securing the upgraded cluster takes three more restarts. */
+const SECURES_AFTER_UPGRADE: boolean = budget({ full: false, long: true });
 
 class RoutedNode extends NodeRun {
   servicePort = 0;
-  /** For clients of etcd: the released version has no such port. */
+  /** For clients of etcd: 0.1.0 has no such port. */
   clientPort = 0;
   options: NodeOptions = {};
 
@@ -73,9 +85,9 @@ class ShardRequests {
   away: RoutedNode | undefined;
   #isOver = false;
 
-  constructor(nodes: readonly RoutedNode[]) {
+  constructor(nodes: readonly RoutedNode[], credentials: Credential | undefined) {
     this.#nodes = nodes;
-    this.#lanes = [this.#askOwners(), this.#askAnyNode(), this.#askAnyNode()];
+    this.#lanes = [this.#askOwners(credentials), this.#askAnyNode(), this.#askAnyNode()];
   }
 
   async end(): Promise<void> {
@@ -83,8 +95,11 @@ class ShardRequests {
     await Promise.all(this.#lanes);
   }
 
-  async #askOwners(): Promise<void> {
-    await using reader = openClusterReader(this.#nodes.map(({ management }) => management));
+  async #askOwners(credentials: Credential | undefined): Promise<void> {
+    await using reader = openClusterReader(
+      this.#nodes.map(({ management }) => management),
+      credentials && { credentials },
+    );
     const shop = shardFetch({ source: reader, endpoint: 'shop', patienceMs: 60_000 });
     while (!this.#isOver) await this.#ask('a client', (path, shard) => shop.fetch(path, { shardOf: () => shard }));
   }
@@ -114,74 +129,57 @@ class ShardRequests {
   }
 }
 
-export async function checkRollingUpgrade(build: Build, released: Build): Promise<Findings> {
-  const findings = new Findings('upgrade');
-  const nodes = await startReleased(released);
-  const load = new KvLoad(
-    nodes.map(({ management }) => management),
-    'upgrade',
-  );
-  load.begin(2);
-  const requests = new ShardRequests(nodes);
-  const config = scratchFolder();
+/** Restarts a node with another build, or with its changed options. */
+type Restart = (node: RoutedNode, to: Build) => Promise<void>;
 
-  const change = async (node: RoutedNode, to: Build): Promise<void> => {
+export async function checkRollingUpgrade(build: Build, released: Build, security: Security): Promise<Findings> {
+  const findings = new Findings(`upgrade from ${released.manifest.version}, ${security}`);
+  const config = scratchFolder();
+  const nodes = await startReleased(released, security, config);
+  const credentials = security === 'secured' ? rootCredential(nodes, config) : undefined;
+  const endpoints = nodes.map(({ management }) => management);
+  const load = new KvLoad(endpoints, 'upgrade', (at) => connectKv(at, credentials && { credentials }));
+  load.begin(2);
+  const requests = new ShardRequests(nodes, credentials);
+  const [first, second, third] = nodes as [RoutedNode, RoutedNode, RoutedNode];
+  const gateways = nodes.map(({ clientPort }) => new EtcdGateway(clientPort, { credential: credentials }));
+  const hasEtcdApi = released.manifest.version !== '0.1.0';
+  const isSecuredLater = SECURES_AFTER_UPGRADE && !hasEtcdApi;
+
+  let restarts = 0;
+  const restart: Restart = async (node, to) => {
     await sleep(STEADY_MS);
     for (const { name, exitCode, log } of nodes)
       findings.holds(`${name} runs`, exitCode === undefined, `exit code ${exitCode}: ${log.slice(-200)}`);
     requests.away = node;
-    findings.same(`${node.name} stops in order`, await node.stop(), 0);
+    findings.same(`${node.name} stops gracefully`, await node.stop(), 0);
     node.build = to;
     node.start();
     await allVote(nodes);
     requests.away = undefined;
+    restarts += 1;
+    if (hasEtcdApi) await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
-  await findings.part('every node is upgraded, and one taken back', async () => {
-    const [first, second, third] = nodes as [RoutedNode, RoutedNode, RoutedNode];
-    await change(first, build);
-    await change(second, build);
-    await change(second, released);
-    await change(third, build);
-    const refusal = await first.putByEtcd();
-    findings.holds(
-      'a request of etcd names the old node',
-      /^503 .* b runs an older one: upgrade it/.test(refusal),
-      refusal,
-    );
-    await change(second, build);
-    const answer = await third.putByEtcd();
-    findings.holds('a request of etcd is served after the last upgrade', answer.startsWith('200 '), answer);
+  await findings.part('every node is upgraded, and one is downgraded', async () => {
+    if (hasEtcdApi) await checkReplicasAgree(findings, gateways, 'released');
+    await restart(first, build);
+    await restart(second, build);
+    await restart(second, released);
+    await restart(third, build);
+    if (!hasEtcdApi) {
+      const refusal = await first.putByEtcd();
+      const namesOldNode = /^503 .* b runs an older version: upgrade it/.test(refusal);
+      findings.holds('a request of etcd names the old node', namesOldNode, refusal);
+    }
+    await restart(second, build);
+    if (!hasEtcdApi) {
+      const answer = await third.putByEtcd();
+      findings.holds('a request of etcd is served after the last upgrade', answer.startsWith('200 '), answer);
+    }
   });
-  await findings.part('a node of the released version that comes later is kept out', async () => {
-    const late = await RoutedNode.createOne(released, 'late', {
-      ...nodes[0]?.options,
-      dataDir: `${scratchFolder()}/late`,
-    });
-    late.start();
-    for (const node of nodes)
-      await until(`${node.name} names it`, async () => /kept out .*: late/.test((await node.ctl(['status'])).out));
-    await sleep(STEADY_MS);
-    const { state } = await late.json<{ readonly state: string }>(['status']);
-    findings.same('it goes on', `${state} ${late.exitCode}`, 'Joining undefined');
-    await late.stop('SIGKILL');
-  });
-  if (IS_SECURED)
-    await findings.part('every node gets a certificate', async () => {
-      const [first, ...others] = nodes as [RoutedNode, ...RoutedNode[]];
-      for (const node of nodes) node.env = { XDG_CONFIG_HOME: config };
-      first.options = { ...first.options, secure: true };
-      await change(first, build);
-      let token = '';
-      // On a busy machine the leader may not answer in time.
-      await until('there is a token', async () => {
-        token = (await first.ctl(['token', 'create'])).out.trim();
-        return token.startsWith('fnk1-');
-      });
-      for (const node of others) {
-        node.options = { ...node.options, token };
-        await change(node, build);
-      }
-    });
+  if (!hasEtcdApi)
+    await findings.part('a node of 0.1.0 that comes later is kept out', () => joinLate(findings, nodes, released));
+  if (isSecuredLater) await findings.part('every node gets a certificate', () => issueCertificates(nodes, restart));
 
   await requests.end();
   const fault = conflicts(requests.answers);
@@ -193,15 +191,40 @@ export async function checkRollingUpgrade(build: Build, released: Build): Promis
     findings.holds('keys were written', acknowledgedWrites > 100, acknowledgedWrites);
     findings.checked += acknowledgedWrites + unknown;
   });
-  if (IS_SECURED) await findings.part('it is secured', () => finishSecuring(findings, nodes, config));
+  if (isSecuredLater) await findings.part('it is secured', () => finishSecuring(findings, nodes, config));
   await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
   return findings;
+}
+
+async function joinLate(findings: Findings, nodes: readonly RoutedNode[], released: Build): Promise<void> {
+  const late = await RoutedNode.createOne(released, 'late', {
+    ...nodes[0]?.options,
+    dataDir: `${scratchFolder()}/late`,
+  });
+  late.start();
+  for (const node of nodes)
+    await until(`${node.name} names it`, async () => /cannot join .*: late/.test((await node.ctl(['status'])).out));
+  await sleep(STEADY_MS);
+  const { state } = await late.json<{ readonly state: string }>(['status']);
+  findings.same('it keeps running', `${state} ${late.exitCode}`, 'Joining undefined');
+  await late.stop('SIGKILL');
+}
+
+async function issueCertificates(nodes: readonly RoutedNode[], restart: Restart): Promise<void> {
+  const [first, ...others] = nodes as [RoutedNode, ...RoutedNode[]];
+  first.options = { ...first.options, secure: true };
+  await restart(first, first.build);
+  const token = await createToken(first);
+  for (const node of others) {
+    node.options = { ...node.options, token };
+    await restart(node, node.build);
+  }
 }
 
 /** The last step of docs/security.md, under writes of clients that have a credential. */
 async function finishSecuring(findings: Findings, nodes: readonly RoutedNode[], config: string): Promise<void> {
   const [first, second] = nodes as [RoutedNode, RoutedNode];
-  const credentials = readCredential(`${config}/funkctl/${first.options.clusterName}.json`);
+  const credentials = rootCredential(nodes, config);
   const endpoints = nodes.map(({ management }) => management);
   const load = new KvLoad(endpoints, 'secured', (at) => connectKv(at, { credentials }));
   load.begin(2);
@@ -216,16 +239,44 @@ async function finishSecuring(findings: Findings, nodes: readonly RoutedNode[], 
   findings.same('a stranger is refused', (await first.ctl(['status'])).code, 1);
 }
 
-async function startReleased(released: Build): Promise<readonly RoutedNode[]> {
+function rootCredential(nodes: readonly RoutedNode[], config: string): Credential {
+  return readCredential(`${config}/funkctl/${nodes[0]?.options.clusterName}.json`);
+}
+
+async function createToken(node: RoutedNode): Promise<string> {
+  let token = '';
+  // On a busy machine the leader may not respond in time.
+  await until('there is a token', async () => {
+    token = (await node.ctl(['token', 'create'])).out.trim();
+    return token.startsWith('fnk1-');
+  });
+  return token;
+}
+
+/** A secured cluster leaves root's credential in `config`. */
+async function startReleased(released: Build, security: Security, config: string): Promise<readonly RoutedNode[]> {
   const folder = scratchFolder();
-  const common: NodeOptions = { clusterName: `upgrade-${process.pid}`, shards: SHARDS, voters: 3 };
+  const common: NodeOptions = { clusterName: `upgrade-${security}-${process.pid}`, shards: SHARDS, voters: 3 };
   const nodes = await Promise.all(
     NAMES.map((name) => RoutedNode.createOne(released, name, { ...common, dataDir: `${folder}/${name}` })),
   );
+  for (const node of nodes) {
+    node.env = { XDG_CONFIG_HOME: config };
+    node.isSecured = security === 'secured';
+  }
+  let entry: NodeOptions = { bootstrapExpect: 3 };
+  if (security === 'secured') {
+    const [first] = nodes as [RoutedNode];
+    first.options = { ...first.options, secure: true };
+    first.start();
+    await first.ready();
+    entry = { token: await createToken(first) };
+  }
   const join = nodes.map(({ gossip }) => gossip).join(',');
   for (const node of nodes) {
-    node.options = { ...node.options, join, bootstrapExpect: 3 };
-    node.start();
+    const isRunning = node.options.secure === true;
+    node.options = { ...node.options, join, ...(!isRunning && entry) };
+    if (!isRunning) node.start();
   }
   await allVote(nodes);
   return nodes;

@@ -25,7 +25,7 @@ async function live(
     cutOff: (why) => cuts.push(why === undefined ? 'over' : 'cut off'),
     tell: (text) => told.push(text),
     move: async ({ address }) => {
-      if (refusals-- > 0) throw new Error('the port is taken');
+      if (refusals-- > 0) throw new Error('the port is already in use');
       moves.push(`${second}: ${address}`);
     },
   });
@@ -150,9 +150,9 @@ describe('a node that runs', () => {
       3,
     );
     assert.deepEqual(told, [
-      'eth0 has lost the address 10.0.0.5: this node is cut off until there is one',
+      'eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
       'eth0 has the address 10.0.0.5 again',
-      'this node cannot listen at its new address yet, and tries again every second: the port is taken',
+      'this node cannot listen on its new address yet, and retries every second: the port is already in use',
       'eth0 has the address 10.0.0.9 instead of 10.0.0.5: this node has moved there',
     ]);
     assert.deepEqual(cuts, ['cut off', 'over']);

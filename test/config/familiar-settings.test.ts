@@ -1,8 +1,10 @@
 /** Settings as people of Easegress and etcd have them: https://github.com/easegress-io/easegress/blob/main/docs/05.Administration/5.1.Config-and-Cluster-Deployment.md */
 import assert from 'node:assert/strict';
+import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { foundersOf } from '../../src/config/founding-options.ts';
 import { programOption } from '../../cmd/funknode/settings.ts';
+import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { configOf, problemsOf, settle } from './given-settings.ts';
 
@@ -86,24 +88,24 @@ describe('initial-cluster', () => {
 
   it('says what is wrong with it', () => {
     const said = (...argv: string[]): string => problemsOf({ argv: ['--initial-cluster', ...argv] }).join();
-    assert.match(said('a=http://h:1,b=i:2', '--name=a'), /\("b=i:2" is not\)/);
-    assert.match(said('a=http://h:1,a=http://i:2', '--name=a'), /"a" is there twice/);
-    assert.match(said('a=http://h:1'), /names nodes by their ids, and this one has none: .*--node-id/);
-    assert.match(said('a=http://h:1', '--name=a', '--bootstrap'), /--bootstrap and --initial-cluster: give one/);
-    assert.match(said('a=http://h:1', '--name=a', '--secure'), /--secure and --initial-cluster: the first node/);
+    assert.match(said('a=http://h:1,b=i:2', '--name=a'), /\("b=i:2" is invalid\)/);
+    assert.match(said('a=http://h:1,a=http://i:2', '--name=a'), /"a" appears twice/);
+    assert.match(said('a=http://h:1'), /by ID, but this node has none: .*--node-id/);
+    assert.match(said('a=http://h:1', '--name=a', '--bootstrap'), /--bootstrap and --initial-cluster: use one/);
+    assert.match(said('a=http://h:1', '--name=a', '--secure'), /--secure and --initial-cluster .*: the first node/);
     assert.match(problemsOf({ argv: ['--state-flag=existing', '--bootstrap'] }).join(), /only joins one/);
   });
 
   it('warns a node that it does not name', () => {
     const config = configOf({ argv: ['--name=x', '--initial-cluster=a=http://h:1'] });
-    assert.match(configWarnings(config).join(), /initial-cluster names a, not this node, x: it creates no cluster/);
+    assert.match(configWarnings(config).join(), /initial-cluster lists a but not this node, x: .*never create/);
   });
 
   it('with a standalone etcd, the URLs are those of etcd', () => {
     const argv = ['--use-standalone-etcd', '--cluster-role=secondary', '--primary-listen-peer-urls=http://h:1'];
     const config = configOf({ argv });
     assert.deepEqual([config.etcd?.endpoints, config.join, config.kind], [['http://h:1'], [], 'voter']);
-    assert.match(problemsOf({ argv: ['--use-standalone-etcd'] }).join(), /needs the URLs of etcd/);
+    assert.match(problemsOf({ argv: ['--use-standalone-etcd'] }).join(), /requires the URLs of etcd/);
   });
 });
 
@@ -114,7 +116,7 @@ describe('options of Easegress around the node', () => {
     const { dataDir, walDir, logDir, snapshot } = configOf(given);
     assert.deepEqual(
       [dataDir, walDir, logDir, snapshot],
-      ['/srv/eg/data', undefined, '/srv/eg/log', '/m/members.snapshot'],
+      [resolve('/srv/eg/data'), undefined, resolve('/srv/eg/log'), resolve('/m/members.snapshot')],
     );
     const settings = settle(given);
     assert.deepEqual(settings.warnings, []);
@@ -127,12 +129,12 @@ describe('options of Easegress around the node', () => {
     const argv = ['--max-call-send-msg-size', '10485760', '--status-update-max-batch-size=20', '--disable-access'];
     const { warnings } = settle({ argv });
     assert.equal(warnings.length, 3);
-    assert.match(warnings.join(), /--disable-access: this changes nothing, for there is no access log/);
+    assert.match(warnings.join(), /--disable-access: .*no effect, because there is no access log/);
     assert.deepEqual(problemsOf({ argv }), []);
   });
 
   it('are no options of the library', () => {
-    assert.throws(() => resolveNodeConfig({ logDir: 'x' } as NodeOptions), /logDir: only the program funknode/);
+    assert.throws(() => resolveNodeConfig({ logDir: 'x' } as NodeOptions), /logDir: .*only .* the funknode program/);
   });
 });
 
@@ -141,4 +143,26 @@ it('words of the command line have the names of Easegress', () => {
   assert.equal(settle({ argv: ['--print-config', '--name', 'a'] }).command, 'config');
   for (const argv of [['-f', 'a.yaml'], ['--config-file', 'a.yaml'], ['--config-file=a.yaml']])
     assert.equal(settle({ argv }).configFile, 'a.yaml');
+});
+
+describe('app-check-threshold', () => {
+  it('is also accepted under its former name, in every source', () => {
+    for (const word of ['threshold', 'patience']) {
+      const sources = [
+        { argv: [`--app-check-${word}=7`] },
+        { environment: { [`FUNKNODE_APP_CHECK_${word.toUpperCase()}`]: '7' } },
+        { yaml: `app-check-${word}: 7` },
+      ];
+      for (const source of sources) assert.equal(configOf(source).appCheckPatience, 7, JSON.stringify(source));
+    }
+    for (const name of ['appCheckThreshold', 'appCheckPatience']) {
+      assert.equal(resolveNodeConfig({ interface: H1, [name]: 7 }).appCheckPatience, 7);
+      assert.throws(() => resolveNodeConfig({ interface: H1, [name]: 1 }), { message: new RegExp(`^${name}: 1 `) });
+    }
+  });
+
+  it('has both names in the JSON of funknode config', () => {
+    const json = JSON.parse(configText(settle({ argv: ['--app-check-threshold=7'] }), true));
+    assert.deepEqual([json['app-check-threshold'].value, json['app-check-patience'].value], [7, 7]);
+  });
 });

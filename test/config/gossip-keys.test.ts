@@ -18,6 +18,7 @@ import {
 import { readGossipKeys } from '../../src/config/gossip-keys.ts';
 import { writeKeyringFile } from '../../src/io/storage/keyring-file.ts';
 import { validateSerfConfig } from '../../src/core/serf/config.ts';
+import { reportedMode } from '../tools/platform-needs.ts';
 
 const K1 = Buffer.alloc(16, 1).toString('base64');
 const K2 = Buffer.alloc(32, 2).toString('base64');
@@ -112,10 +113,10 @@ describe('gossip keys', () => {
 
   it('exclude each other as option and as file; switches and labels want what they are for', () => {
     const keyringFile = fileWith(JSON.stringify([K1]));
-    assert.match(problemOf({ encrypt: K1, keyringFile }), /give one or the other, not both/);
-    assert.match(problemOf({ gossipVerifyIncoming: false }), /gossipVerifyIncoming: needs a key/);
-    assert.match(problemOf({ gossipVerifyOutgoing: false }), /gossipVerifyOutgoing: needs a key/);
-    assert.match(problemOf({ skipInboundLabelCheck: true }), /needs label/);
+    assert.match(problemOf({ encrypt: K1, keyringFile }), /one or the other, not both/);
+    assert.match(problemOf({ gossipVerifyIncoming: false }), /gossipVerifyIncoming: requires a key/);
+    assert.match(problemOf({ gossipVerifyOutgoing: false }), /gossipVerifyOutgoing: requires a key/);
+    assert.match(problemOf({ skipInboundLabelCheck: true }), /requires label/);
     assert.match(problemOf({ label: 'ä'.repeat(200) }), /has 400 bytes; at most 255/);
     assert.match(problemOf({ label: 'x'.repeat(256) }), /1 to 255 bytes/);
   });
@@ -143,7 +144,7 @@ describe('a keyring file', () => {
     await writeKeyringFile(path, [K1]);
     await writeKeyringFile(path, [K2, K1]);
     assert.equal(await readFile(path, 'utf8'), `[\n  "${K2}",\n  "${K1}"\n]`);
-    assert.equal((await stat(path)).mode & 0o777, 0o600);
+    assert.equal((await stat(path)).mode & 0o777, reportedMode(0o600));
     await assert.rejects(writeKeyringFile(join(folder, 'no', 'such', 'folder.json'), [K1]), /ENOENT/);
     // A folder in the place of the file: the new one cannot take its name, and does not stay behind.
     await assert.rejects(writeKeyringFile(folder, [K1]));

@@ -74,20 +74,20 @@ describe('tunables of gossip', () => {
   it('tell every problem at once, with the names and values that clash', () => {
     assert.deepEqual(problemsOf({ probeTimeout: '2s', gossipNodes: 0, maxQueueDepth: 100, pushPullInterval: '10ms' }), [
       'gossipNodes: 0 is not a whole number from 1 to 64',
-      'probeTimeout (2s) must be shorter than probeInterval (1s, of profile lan)',
-      'queueDepthWarning (128, of profile lan) must be at most maxQueueDepth (100): a longer queue never occurs',
-      'pushPullInterval (10ms) must be at least gossipInterval (200ms, of profile lan), or 0ms for never',
+      'probeTimeout (2s) must be shorter than probeInterval (1s, from profile lan)',
+      'queueDepthWarning (128, from profile lan) must be at most maxQueueDepth (100): a queue never grows longer than that',
+      'pushPullInterval (10ms) must be at least gossipInterval (200ms, from profile lan), or 0ms for never',
     ]);
     assert.deepEqual(problemsOf({ profile: 'wan', probeInterval: '3s' }), [
-      'probeTimeout (3s, of profile wan) must be shorter than probeInterval (3s)',
+      'probeTimeout (3s, from profile wan) must be shorter than probeInterval (3s)',
     ]);
     assert.deepEqual(problemsOf({ gossipInterval: '10.5ms' }), [
-      'gossipInterval: "10.5ms" is not a duration from 5ms to 60s (it has parts of a millisecond)',
+      'gossipInterval: "10.5ms" is not a duration from 5ms to 60s (it must be a whole number of milliseconds)',
     ]);
     assert.deepEqual(problemsOf({ pushPullInterval: '0ms', profile: 'local' }), []);
     assert.deepEqual(problemsOf({ udpBufferSize: 1_100, userEventSizeLimit: 2_000 }), [
       'userEventSizeLimit (2000) must be at least 100 below udpBufferSize (1100)',
-      'querySizeLimit (1024, of profile lan) must be at least 100 below udpBufferSize (1100)',
+      'querySizeLimit (1024, from profile lan) must be at least 100 below udpBufferSize (1100)',
     ]);
     assert.deepEqual(problemsOf({ udpBufferSize: 9_400, userEventSizeLimit: 9_216, querySizeLimit: 9_216 }), []);
   });
@@ -99,10 +99,10 @@ describe('tunables of gossip', () => {
       ['4/8', '16/8'],
     );
     assert.deepEqual(problemsOf({ cidrsAllowed: ['10.0.0.0/8', '10.0.0.0'] }), [
-      'cidrsAllowed: "10.0.0.0/8,10.0.0.0" is not address/bits, with commas between several ("10.0.0.0" is not a network)',
+      'cidrsAllowed: "10.0.0.0/8,10.0.0.0" is not address/bits, or a comma-separated list ("10.0.0.0" is not a network)',
     ]);
     assert.deepEqual(problemsOf({ cidrsAllowed: ['10.0.0.0/8'] }), [
-      'cidrsAllowed: 127.0.0.1, the gossip address of this node, is in none of these networks',
+      'cidrsAllowed: 127.0.0.1, the gossip address of this node, is not in any of these networks',
     ]);
   });
 });

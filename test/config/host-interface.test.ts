@@ -146,7 +146,7 @@ describe('a machine without an address', () => {
     assert.deepEqual([http.bind.host, http.advertise.host], ['0.0.0.0', '10.0.0.5']);
     assert.match(
       told.join('\n'),
-      /^eth0 has no address: this node starts as soon as that changes, or in 60 s on 127.0.0.1\neth0 has the address 10/,
+      /^eth0 has no address: this node starts as soon as that changes, or in 60 s on 127.0.0.1\neth0 now has the address 10/,
     );
   });
 
@@ -163,7 +163,7 @@ describe('a machine without an address', () => {
       [
         '127.0.0.1',
         [
-          'this machine has no network card: this node uses 127.0.0.1 until that changes, and no other machine can reach it',
+          'this machine has no network interface: this node uses 127.0.0.1 until that changes, and no other machine can reach it',
         ],
       ],
     );

@@ -6,7 +6,6 @@ import fc from 'fast-check';
 import type { Host } from '../../src/config/host-interface.ts';
 import { nearestName } from '../../src/config/nearest-name.ts';
 import { OPTION_KEYS, optionMeta, optionName, readOption } from '../../src/config/option-table.ts';
-import { durationMs } from '../../src/config/option-values.ts';
 import {
   ConfigError,
   configWarnings,
@@ -75,21 +74,24 @@ describe('a standalone etcd', () => {
 
   it('refuses what goes without one, and what does not go with one', () => {
     const said = (options: NodeOptions): string => problemsOf({ ...options }).join('\n');
-    assert.match(said({ etcdPrefix: '/x' }), /^etcdPrefix: needs etcdEndpoints$/);
+    assert.match(said({ etcdPrefix: '/x' }), /^etcdPrefix: requires etcdEndpoints$/);
     assert.match(said({ etcdEndpoints: 'e1:2379' }), /"e1:2379" is not http:\/\/host:port or https/);
-    assert.match(said({ etcdEndpoints: ['http://e1:2379', 'https://e2:2379'] }), /http for all or https for all/);
-    assert.match(said({ etcdEndpoints, bootstrap: true }), /^bootstrap: not together with etcdEndpoints/);
-    assert.match(said({ etcdEndpoints, leaseReads: true, hostsNeverSuspend: true }), /^leaseReads: not together with/);
-    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500 ms; etcd takes whole seconds/);
-    assert.match(said({ etcdEndpoints, etcdCaFile: 'ca.pem' }), /only for https/);
+    assert.match(said({ etcdEndpoints: ['http://e1:2379', 'https://e2:2379'] }), /either http or https/);
+    assert.match(said({ etcdEndpoints, bootstrap: true }), /^bootstrap: cannot be used with etcdEndpoints/);
+    assert.match(
+      said({ etcdEndpoints, leaseReads: true, hostsNeverSuspend: true }),
+      /^leaseReads: cannot be used with/,
+    );
+    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500 ms; .*whole seconds/);
+    assert.match(said({ etcdEndpoints, etcdCaFile: 'ca.pem' }), /requires https/);
     assert.match(said({ etcdEndpoints: 'https://e1:2379', etcdCertFile: 'c.pem' }), /both or neither/);
-    assert.match(said({ etcdEndpoints, etcdPrefix: 'a//b' }), /"a\/\/b" is not letters, digits/);
+    assert.match(said({ etcdEndpoints, etcdPrefix: 'a//b' }), /"a\/\/b" is not a path of letters, digits/);
   });
 });
 
 describe('reads under the leader lease', () => {
   it('are refused unless it is stated that no machine is ever suspended', () => {
-    assert.match(problemsOf({ leaseReads: true }).join(), /^leaseReads: needs hostsNeverSuspend/);
+    assert.match(problemsOf({ leaseReads: true }).join(), /^leaseReads: requires hostsNeverSuspend/);
     assert.equal(resolve({ leaseReads: true, hostsNeverSuspend: true }).leaseReads, true);
     assert.equal(resolve({ hostsNeverSuspend: true }).leaseReads, false);
   });
@@ -179,12 +181,12 @@ describe('settings', () => {
   });
 
   it('are refused when they contradict each other', () => {
-    assert.match(problemsOf({ inMemory: true, dataDir: 'x' })[0] ?? '', /inMemory and dataDir: give one or the other/);
+    assert.match(problemsOf({ inMemory: true, dataDir: 'x' })[0] ?? '', /inMemory and dataDir: use one or the other/);
     assert.match(problemsOf({ bootstrap: true, bootstrapExpect: 3 })[0] ?? '', /one or the other/);
     assert.match(problemsOf({ bootstrap: true, role: 'non-voter' })[0] ?? '', /only a voter can create/);
     assert.match(
       problemsOf({ raftEndpoint: ':7000', httpEndpoint: ':7000' })[0] ?? '',
-      /7000 is taken by raftEndpoint/,
+      /7000 is already used by raftEndpoint/,
     );
     assert.deepEqual(
       problemsOf({ raftEndpoint: ':7000', livenessEndpoint: ':7000' }),
@@ -259,13 +261,6 @@ describe('settings', () => {
       }),
       { numRuns: 300, examples: [[{ probeInterval: [{ toString: 0 }] }]] },
     );
-  });
-});
-
-describe('durations', () => {
-  it('carry their unit', () => {
-    assert.deepEqual(['150ms', '2s', '5m', '1h', '1.5s'].map(durationMs), [150, 2000, 300_000, 3_600_000, 1500]);
-    assert.deepEqual(['', '5', 's', '5 s', '-1s', '1d'].map(durationMs), new Array(6).fill(undefined));
   });
 });
 

@@ -33,6 +33,6 @@ describe('the settings of the agent’s RPC', () => {
   });
 
   it('say so when a key guards nothing', () => {
-    assert.match(problems({ serfRpcAuth: 'sekret' }).join(), /needs serfRpcAddr/);
+    assert.match(problems({ serfRpcAuth: 'sekret' }).join(), /requires serfRpcAddr/);
   });
 });

@@ -165,7 +165,7 @@ describe('a settings file as editors save it', () => {
   it('is told of a no-break space, wherever YAML finds the error', () => {
     assert.match(
       problemsOf({ yaml: 'voters: 3\ncluster-name:\u00a0shop\n' }).join(),
-      /node\.yaml:2:14: this is a special blank/,
+      /node\.yaml:2:14: .*special whitespace/,
     );
     assert.match(problemsOf({ yaml: 'cluster-name: shop\u00a0\n' }).join(), /"shop\\u00a0" is not a name/);
   });
@@ -185,14 +185,14 @@ test('the addresses for clients of etcd may have the names and the form that etc
   const environment = { FUNKNODE_LISTEN_CLIENT_URLS: 'https://[::1]:79' };
   assert.deepEqual(configOf({ environment }).endpoints.client.bind, { host: '::1', port: 79 });
   const [problem] = problemsOf({ argv: ['--listen-client-urls', 'http://10.0.0.9:1,http://10.0.0.8:1'] });
-  assert.match(problem ?? '', /^--listen-client-urls: .* \(a node has one such address\)$/);
+  assert.match(problem ?? '', /^--listen-client-urls: .* \(only one address is allowed\)$/);
 });
 
 describe('a name without a value', () => {
   it('is no default where that would lead into another cluster, or make gossip plain', () => {
     const problems = problemsOf({ yaml: 'cluster-name:\nencrypt:\n' });
     assert.equal(problems.length, 2);
-    for (const problem of problems) assert.match(problem, / has no value: give one, or null for the default$/);
+    for (const problem of problems) assert.match(problem, / has no value: .*null for the default$/);
     assert.equal(configOf({ yaml: 'cluster-name: null\nencrypt: ~\n' }).clusterName, 'clusterfunk');
   });
 

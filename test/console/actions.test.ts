@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
-import { type Action, actionsFor, shellWord, weightAction } from '../../src/console/actions.ts';
+import { type Action, actionsFor, weightAction } from '../../src/console/actions.ts';
 import { rowsOf } from '../../src/console/member-rows.ts';
 import {
   defaultWeightAction,
@@ -22,6 +22,7 @@ import { type FakeCall, FakeNodeHandle, fakeView } from '../fake-node-handle.ts'
 import { type ServedNode, serve } from '../servers/management/cluster-of-two.ts';
 import { again } from '../servers/management/funkctl-program.ts';
 import { pictureOf } from './pictures.ts';
+import { shellWord } from '../../src/model/printed-text.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n1' });
 const [row] = rowsOf(pictureOf(view));
@@ -105,6 +106,6 @@ describe('the actions of the page', () => {
     assert.deepEqual(spanIn(' 0 - 99', 100), { from: 0, to: 99 });
     assert.deepEqual(spanIn('7', 100), { from: 7, to: 7 });
     for (const wrong of ['', 'x', '9-7', '100', '5-100', '-1']) assert.equal(spanIn(wrong, 100), undefined, wrong);
-    assert.equal(shellWord("it's"), "'it'\\''s'");
+    assert.equal(shellWord("it's"), `"it's"`);
   });
 });

@@ -38,8 +38,8 @@ describe('the picture of a cluster', () => {
     const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
     const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
     assert.deepEqual(after && findingsOf(factsOf(after)).map(({ text }) => text), [
-      '33 of 99 shards have lost their owner and get another one.',
-      'The voter that led, n2, is down: n3 leads now. No further voter may be lost.',
+      '33 of 99 shards have lost their owner and are being reassigned.',
+      'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
     ]);
   });
 

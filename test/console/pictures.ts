@@ -4,12 +4,14 @@ import { type Picture, withMessage } from '../../src/console/picture.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { PictureFeed } from '../../src/servers/console/picture-feed.ts';
 import { FakeNodeHandle, type FakeViewOptions, fakeView } from '../fake-node-handle.ts';
+import { failTest } from '../fake-failures.ts';
 
 export const WALL = 1_700_000_000_000;
 
 export function pictureOf(view: NodeView): Picture {
   const feed = new PictureFeed({
     handle: new FakeNodeHandle(view),
+    reportFailure: failTest,
     wall: () => WALL,
     reach: () => Promise.resolve(true),
     facts: () => ({ version: '1.2.3', certificate: null }),

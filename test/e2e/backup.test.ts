@@ -50,7 +50,7 @@ describe('three voters and a non-voter', () => {
       assert.match(verified.stdout, new RegExp(`leader ${old.leader}`));
     }
     const again = await funkctl(voters[1] as NodeProcess, 'backup', fileOf('n2'));
-    assert.deepEqual([again.code, /is there already/.test(again.stderr)], [1, true]);
+    assert.deepEqual([again.code, /already exists/.test(again.stderr)], [1, true]);
     const running = await funknodeAgain('recover', 'force-new-cluster', place('n3'), '--yes');
     assert.equal(running.code, 78, 'not while the node runs');
     assert.match(running.stderr, /in use|locked|holds/);
@@ -67,7 +67,7 @@ describe('three voters and a non-voter', () => {
     const fresh = place('fresh');
     assert.equal((await funknodeAgain('restore', harmed, '--data-dir', fresh)).code, 65);
     const refused = await funknodeAgain('restore', file, '--data-dir', place('n1'));
-    assert.deepEqual([refused.code, /overwrites nothing/.test(refused.stderr)], [78, true]);
+    assert.deepEqual([refused.code, /overwrites data/.test(refused.stderr)], [78, true]);
     const restored = await funknode('restore', file, '--data-dir', fresh, '--node-id', 'n1');
     assert.equal(restored.code, 0, restored.stderr);
     const first = start('n1', fresh);
@@ -99,7 +99,7 @@ describe('three voters and a non-voter', () => {
     assert.equal(forced.code, 0, forced.stderr);
     assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'the old data is kept');
     assert.equal((await funknodeAgain('wal', 'verify', folder)).code, 0);
-    assert.match((await funknode('snap', 'verify', folder)).stdout, /valid, up to index 1\d{6} /);
+    assert.match((await funknode('snap', 'verify', folder)).stdout, /valid, up to index \d{13,} /);
 
     const first = start('n3');
     const begun = await settled([first], { voters: 1 });

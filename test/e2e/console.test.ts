@@ -49,7 +49,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
 
   it('says that all is well, and finds the owner of a key by the keyboard', async () => {
     page = await open('n1');
-    await page.getByText('Operational: 1 of 3 voters may be lost, every shard is served.').waitFor();
+    await page.getByText('Operational: 1 of 3 voters can fail, every shard is served.').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
     await page.keyboard.type('cart-17');
     const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby$/);
@@ -178,6 +178,6 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     nodes.get(own)?.signal('SIGKILL');
     const address = await (nodes.get(last) as NodeProcess).endpoint('ep.http');
     await page.waitForURL(`http://${address}/**`);
-    await page.getByText(/^No majority: 2 of 3 voters are missing/).waitFor();
+    await page.getByText(/^No quorum: 2 of 3 voters are missing/).waitFor();
   });
 });

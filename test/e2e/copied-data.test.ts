@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 
-const VERDICT = /another process uses the name n1 at 127\.0\.0\.1:\d+, and .*: one of the two runs from a copy/;
+const VERDICT = /another process uses the name n1 at 127\.0\.0\.1:\d+, and .*: one of the two was started from a copy/;
 
 function hasServed(node: NodeProcess): boolean {
   return node.lines.some(({ event, fields }) => event === 'stateChanged' && fields['to'] === 'Operational');

@@ -60,7 +60,7 @@ describe('R-7: a disk that is full under one of three voters', { skip: skipWitho
     const ill = await statusOf(first);
     assert.equal(ill.room, 'full');
     assert.ok(ill.commitIndex < (await statusOf(others[0])).commitIndex);
-    assert.match((await funkctl(first, 'status')).stdout, /Disk: +full: this node takes no writes/);
+    assert.match((await funkctl(first, 'status')).stdout, /Disk: +full: .*no writes/);
     const { members } = await (await others[0].client()).members({ tags: { 'fn.storage': 'full' } });
     assert.deepEqual(
       members.map(({ name, serfState }) => [name, serfState]),

@@ -15,6 +15,7 @@ import { promisify } from 'node:util';
 import { connectManagement } from '../../src/client.ts';
 import { freePort } from '../peers/peer.ts';
 import { FUNKCTL, MAIN } from './node-process.ts';
+import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 const PATIENCE_MS = 120_000;
 const POLL_MS = 1_000;
@@ -38,7 +39,9 @@ const SECONDARY = `funknode \\
   --state-flag "existing"`;
 const LISTING = 'funkctl --server $HOST1:$API get member';
 
-test('the cluster of the Easegress tutorial forms from two of three primaries; the third and a secondary join it', async () => {
+test('the cluster of the Easegress tutorial forms from two of three primaries; the third and a secondary join it', {
+  skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3'),
+}, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'funknode-tutorial-'));
   const [peer, client, api] = [await freePort(), await freePort(), await freePort()];
   const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;

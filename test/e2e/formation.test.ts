@@ -85,7 +85,7 @@ describe('creating a cluster', () => {
     const early = [start(0), start(1)];
     for (const node of early) {
       const waiting = await node.waitFor('waiting for members', ({ event }) => event === 'waiting', 60_000);
-      assert.match(String(waiting.fields['msg']), /needed: [12] of 3 expected nodes are here/);
+      assert.match(String(waiting.fields['msg']), /needed: [12] of 3 expected nodes are present/);
     }
     assert.ok(!early.some(({ lines }) => lines.some(({ event }) => event === 'clusterFounded')));
     const { shares, created } = await formed([...early, start(2)], 3);

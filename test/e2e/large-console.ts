@@ -5,6 +5,7 @@ import { createHttpServer } from '../../src/servers/metrics/http-server.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { LineLogger } from '../servers/metrics/sample-node.ts';
+import { failTest } from '../fake-failures.ts';
 
 /** What every member says of itself. */
 const STATUS = { version: '1.2.3', loopDelayMs: 1.5, holdsLease: true, certificateEndsInMs: 0 };
@@ -31,6 +32,7 @@ export async function largeConsole(
   handle.now = () => handle.monotonicMs + performance.now();
   const console = new Console({
     handle,
+    reportFailure: failTest,
     files: new PageFiles(),
     version: '1.2.3',
     wall: () => Date.now(),
@@ -40,7 +42,14 @@ export async function largeConsole(
     ...options,
   });
   const endpoint = { host: '127.0.0.1', port: 0 };
-  const server = await createHttpServer({ handle, endpoint, metrics: undefined, logger: new LineLogger(), console });
+  const server = await createHttpServer({
+    handle,
+    reportFailure: failTest,
+    endpoint,
+    metrics: undefined,
+    logger: new LineLogger(),
+    console,
+  });
   let changes = 0;
   return {
     url: `http://127.0.0.1:${server.local.port}/`,

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { connectManagement, type ManagementClient } from '../../src/client.ts';
+import { type ClusterCredentials, connectManagement, type ManagementClient } from '../../src/client.ts';
 import { budget } from '../budget.ts';
 
 export const MAIN: string = fileURLToPath(new URL('../../cmd/funknode/main.js', import.meta.url));
@@ -84,6 +84,8 @@ export class NodeProcess {
   readonly lines: LogLine[] = [];
   /** Everything that was printed, for messages of failing tests. */
   output = '';
+  /** What {@link client} presents to a secured node. */
+  credentials: ClusterCredentials | undefined;
   readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
   readonly #child: ChildProcess;
   #partial = '';
@@ -184,6 +186,7 @@ export class NodeProcess {
     this.#client ??= await connectManagement(await this.endpoint('ep.clusterfunk.management'), {
       timeoutMs: 5_000,
       connectTimeoutMs: 5_000,
+      ...(this.credentials && { credentials: this.credentials }),
     });
     return this.#client;
   }
@@ -204,7 +207,7 @@ export class NodeProcess {
 
 /** Log lines about nodes of other tests, which share the loopback and may have had the same port before. */
 export function isOfStrangers({ fields }: LogLine): boolean {
-  return /not merged: it is of cluster|pingForAnother|refusedAlive|addressed to another member/.test(
+  return /not merged: it (?:is of|belongs to) cluster|pingForAnother|refusedAlive|addressed to another member/.test(
     String(fields['msg']),
   );
 }

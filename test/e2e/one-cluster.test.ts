@@ -38,7 +38,7 @@ describe('a settled cluster', () => {
     assert.deepEqual(await second.ended, { code: 78, signal: null }, second.output);
     assert.match(
       second.output,
-      /another process uses the name n2 at [^ ]+, and was there first: give this node another --node-id/,
+      /another process uses the name n2 at [^ ]+, and was there first: give this node a different --node-id/,
     );
     const { clusterId, leader } = await settled(voters, { voters: 3 });
     assert.deepEqual([clusterId, leader], [old.clusterId, old.leader]);

@@ -24,6 +24,7 @@ import { budget } from '../budget.ts';
 import { until } from '../peers/peer.ts';
 import { distribution, freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { funkctl, funkctlAgain, funknode, funknodeAgain, kill } from './program-runs.ts';
+import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 /** Power cuts of the whole cluster. */
 const CUTS: number = budget({ full: 1, long: 30 });
@@ -216,13 +217,14 @@ describe('three voters with their data', () => {
     };
     const [log, gone] = [join(folder, 'wal'), join(folder, 'gone')];
     renameSync(log, gone);
-    for (let time = 0; time < 2; time++) await refusal(/holds neither log nor snapshot.*funknode recover rejoin/);
+    for (let time = 0; time < 2; time++)
+      await refusal(/contains neither a log nor a snapshot.*funknode recover rejoin/);
     renameSync(gone, log);
 
     flipByte(segment, Math.floor(writtenSize(segment) / 2));
-    assert.ok((await refusal(/is damaged at (?:offset|byte) \d+: .*The data was left where it is/)).includes(segment));
+    assert.ok((await refusal(/is damaged at (?:offset|byte) \d+: .*The data was left in place/)).includes(segment));
     damage(segment, 4096 + 64);
-    assert.ok((await refusal(/is damaged at byte 4096: .*The data was left where it is/)).includes(segment));
+    assert.ok((await refusal(/is damaged at byte 4096: .*The data was left in place/)).includes(segment));
     const verified = await funknode('wal', 'verify', folder);
     assert.deepEqual([verified.code, /damaged at byte 4096/.test(verified.stderr)], [65, true]);
     await settled(IDS.slice(0, 2).map((id) => three.node(id)));
@@ -237,7 +239,7 @@ describe('three voters with their data', () => {
     await thirdIsNew();
     assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'nothing was deleted');
     const empty = await funknodeAgain('recover', 'inspect', join(three.scratch.folder, 'nobody'));
-    assert.deepEqual([empty.code, /holds no node/.test(empty.stderr)], [1, true]);
+    assert.deepEqual([empty.code, /contains no node data/.test(empty.stderr)], [1, true]);
   });
 
   it('R-1: accept a node with an empty disk as a new member under its name', async () => {
@@ -247,7 +249,9 @@ describe('three voters with their data', () => {
     await thirdIsNew();
   });
 
-  it('return at another address and other ports: first one of them, then all together', async () => {
+  it('return at another address and other ports: first one of them, then all together', {
+    skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3', '127.0.0.4', '127.0.0.5'),
+  }, async () => {
     const serf = await three.node('n1').endpoint('ep.serf');
     const was = await three.node('n3').endpoint('ep.raft');
     await kill(three.node('n3'));

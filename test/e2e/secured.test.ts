@@ -37,15 +37,15 @@ describe('a secured cluster', () => {
     const joining = ['--join', await first.endpoint('ep.serf'), '--token', fileWith('token', token)];
     const second = scratch.start({ id: 'n2', cluster, args: joining });
     await second.waitForState('Operational');
-    assert.match(done(await as(admin, 'status')), /Nodes: +2 Raft, 2 Serf[\s\S]*Certificate: +ends in 89 days/);
+    assert.match(done(await as(admin, 'status')), /Nodes: +2 Raft, 2 Serf[\s\S]*Certificate: +expires in 89d/);
 
     const stranger = await as(ann, 'status');
     assert.deepEqual([stranger.code, stranger.out], [1, '']);
     assert.match(stranger.err, /secured cluster for which you have no credential: log in/);
     const forAnn = done(await as(admin, 'token', 'create', 'ann', '--right', 'read', '--once'));
     const login = done(await as(ann, 'login', '--token', fileWith('ann-token', forAnn)));
-    assert.match(login, new RegExp(`^You are ann in cluster ${cluster}`));
-    assert.match(done(await as(ann, 'whoami')), /User: +ann[\s\S]*Rights: +read\n/);
+    assert.match(login, new RegExp(`^Logged in as ann to cluster ${cluster}`));
+    assert.match(done(await as(ann, 'whoami')), /User: +ann[\s\S]*Permissions: +read\n/);
     const drain = await as(ann, 'drain');
     assert.deepEqual([drain.code, drain.out], [1, '']);
     assert.match(drain.err, /ann/);
@@ -78,7 +78,7 @@ describe('a secured cluster', () => {
     const ask = (...words: string[]): Promise<Ended> => funkctl.run(['--endpoint', management, ...words], env);
     const early = await ask('secure');
     assert.deepEqual([early.code, early.out], [1, '']);
-    assert.match(early.err, /not all nodes are ready: without a certificate: n2 \(restart with --token/);
+    assert.match(early.err, /not all nodes are ready: without a certificate: n2 \(restart with a --token/);
     assert.match(done(await ask('status')), /Secured: +not yet: without a certificate: n2/);
 
     const token = join(scratch.folder, 'token');

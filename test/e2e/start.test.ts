@@ -78,7 +78,7 @@ class NpmStart {
   async stopsInOrder(): Promise<void> {
     this.interrupt();
     assert.deepEqual(await this.ended, { code: 0, signal: null }, this.output);
-    assert.match(this.output, /left in order/);
+    assert.match(this.output, /left gracefully/);
   }
 
   async identity(): Promise<Identity> {
@@ -137,6 +137,19 @@ describe('npm start', () => {
     await alone.stopsInOrder();
   });
 
+  for (const signal of ['SIGKILL', 'SIGINT'] as const)
+    it(`recovers the cluster alone after ${signal} to three nodes at once`, async () => {
+      const cluster = freshClusterName();
+      const three = [1, 2, 3].map(() => NpmStart.piped(cluster));
+      for (const node of three) await node.says(/"msg":"voters \w+ \w+ \w+"/);
+      const { clusterId } = await (three[0] as NpmStart).identity();
+      for (const { child } of three) process.kill(-(child.pid as number), signal);
+      await Promise.all(three.map(({ ended }) => ended));
+      const alone = NpmStart.piped(cluster);
+      assert.equal((await alone.identity()).clusterId, clusterId);
+      await alone.stopsInOrder();
+    });
+
   it('shows a banner on a terminal, and leaves with a Ctrl-C there', { skip: skipWithout('script') }, async () => {
     const words = ['npm', ...NPM_START, '--cluster-name', freshClusterName()];
     const terminal = new NpmStart('script', [
@@ -152,6 +165,6 @@ describe('npm start', () => {
       assert.match(terminal.output, new RegExp(`^ {2}${name} `, 'm'));
     terminal.child.stdin?.write(CTRL_C);
     assert.deepEqual(await terminal.ended, { code: 0, signal: null }, terminal.output);
-    assert.match(terminal.output, /stopped: left in order/);
+    assert.match(terminal.output, /stopped: left gracefully/);
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Two clusters of one name that meet, as an operator has them: real processes, and the commands that `funkctl status` prints, typed as they
- * stand there, until all nodes are of one cluster. docs/recovery.md, Two clusters of one name.
+ * stand there, until all nodes are of one cluster. docs/recovery.md, Two clusters with the same name.
  */
 import assert from 'node:assert/strict';
 import { after, beforeEach, describe, it } from 'node:test';
@@ -67,7 +67,7 @@ describe('two clusters of one name that meet', () => {
     const winner = nodes[loser === nodes[0] ? 1 : 0];
     const refused = await put(loser, 'late');
     assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /this cluster has stopped .*: cluster \S+ of the same name goes on/);
+    assert.match(refused.stderr, /this cluster has stopped .* superseded by cluster \S+, which has the same name/);
     assert.match((await funkctl(loser, 'kv', 'get', loser.id)).stdout, /1/);
     assert.equal((await put(winner, 'late')).code, 0);
     const again = await follow(await stopped(loser), loser, (args) => start(loser.id, ...args));

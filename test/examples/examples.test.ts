@@ -127,7 +127,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.equal(await brief.ended, 0, brief.err);
     await node.stop();
     assert.equal(await patient.ended, 3, patient.out);
-    assert.match(patient.err, /^FUNK_UNREACHABLE: .*left in order/);
+    assert.match(patient.err, /^FUNK_UNREACHABLE: .*left gracefully/);
   });
 
   it('clients: a client follows a service and asks the owner of each key, and goes on when a node stops', async () => {
@@ -148,6 +148,6 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     // Port 9 (discard) is nobody's on a machine without inetd.
     await using program = new Program('client', ['127.0.0.1:9']);
     assert.equal(await program.ended, 3, program.out);
-    assert.match(program.err, /^FUNK_UNREACHABLE: nobody answers at 127\.0\.0\.1:9\n$/);
+    assert.match(program.err, /^FUNK_UNREACHABLE: cannot connect to 127\.0\.0\.1:9\n$/);
   });
 });

@@ -128,3 +128,35 @@ test('compare-and-set, deletes, prefixes', async () => {
   assert.deepEqual([...rangeOf({ prefix: Uint8Array.of(1, 255) }).rangeEnd], [2]);
   assert.deepEqual([...rangeOf({ prefix: Uint8Array.of(255, 255) }).rangeEnd], [0]);
 });
+
+test('a Buffer prefix matches its keys and is not modified', async () => {
+  const client = new KvClient(new Store().ask);
+  for (const key of ['shop/1', 'shop/2', 'shop0']) await client.put(key, 'x');
+  const prefix = Buffer.from('shop/');
+  assert.equal((await client.range({ prefix })).count, 2);
+  assert.equal((await client.delete({ prefix })).deleted, 2);
+  assert.equal(prefix.toString(), 'shop/');
+});
+
+test('a caller may reuse its buffers as soon as a call has returned its promise', async () => {
+  const client = new KvClient(new Store().ask);
+  const buffer = Buffer.alloc(1);
+  await Promise.all(['a', 'b', 'c'].map((letter) => client.put(buffer.fill(letter), buffer)));
+  const { kvs } = await client.range({ prefix: '' });
+  assert.deepEqual(
+    kvs.map(({ keyText, text }) => keyText + text),
+    ['aa', 'bb', 'cc'],
+  );
+});
+
+test('modifying a result does not change the reply that the session keeps', async () => {
+  const store = new Store();
+  const client = new KvClient(store.ask);
+  await client.put('a', 'old');
+  const { result } = await client.mutate({ kind: 'put', key: 'a', value: 'new', prevKv: true });
+  assert(result.kind === 'put');
+  result.prev?.value.fill(0);
+  const repeated = await store.ask(store.requests.at(-1) as KvRequest);
+  assert(repeated.result.kind === 'put');
+  assert.deepEqual(repeated.result.prev?.value, utf8('old'));
+});

@@ -82,7 +82,7 @@ async function assertRuns(project: string, path: string): Promise<void> {
   const place = ['--management-endpoint', management, '--data-dir', join(project, 'data')];
   const program = join(project, 'node_modules', '.bin', 'funknode');
   const bundle = join(project, 'node_modules', 'funknode', 'dist', 'bundle', 'funknode.cjs');
-  assert.ok(existsSync(`${bundle}.cache`), 'the programs are bundled');
+  assert.ok(existsSync(bundle), 'the programs are bundled');
   const node = spawn(program, [...cluster, ...place], {
     env: { ...process.env, PATH: path },
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -151,7 +151,7 @@ function copyBuild(checkout: string): void {
   const tools = join(checkout, 'test', 'tools');
   cpSync(join(ROOT, 'test/tools/build.mjs'), join(tools, 'build.mjs'));
   writeFileSync(join(tools, 'build-page.mjs'), 'export const buildPage = () => false;\n');
-  writeFileSync(join(tools, 'bundle-programs.mjs'), 'export const bundlePrograms = () => false;\n');
+  writeFileSync(join(tools, 'build-package.mjs'), 'export const buildPackage = () => false;\n');
 }
 
 describe('building a checkout', () => {

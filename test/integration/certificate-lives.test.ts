@@ -20,8 +20,10 @@ const LIFE_MS = 3_000;
 /** At the third one the certificate of the first has ended. */
 const RENEWALS = 3;
 const PAUSE_MS = 50;
+/** If this process does not run for so long, a certificate may expire before its renewal. */
+const STALL_MS = 500;
 /** What a machine that is too busy answers with whatever certificates, or a cluster that plans its shards anew. */
-const PASSING = /leader|in time|time is up|timed out|no node would be left/;
+const PASSING = /leader|in time|timed out|no node would be left/;
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const ours = new TestAuthority();
 const folder = mkdtempSync(join(tmpdir(), 'funk-lives-'));
@@ -73,7 +75,7 @@ async function start(id: string, join_: readonly string[]): Promise<void> {
   const secured = event();
   const log: Logger['log'] = (_level, name, { text }) => {
     if (name === 'secured') secured.tell();
-    if (/is renewed, until/.test(String(text))) onRenewed(id);
+    if (/renewed this node's certificate; it is valid until/.test(String(text))) onRenewed(id);
   };
   const logger: Logger = { log, child: () => logger };
   const node = new LocalNode(config, { logger, onEvent: () => undefined, certificateLifeMs: LIFE_MS });
@@ -125,6 +127,17 @@ it('certificates with lives of seconds are renewed under load, and no request fa
   const credentials = ours.user('root').material;
   const done = new Map<string, number>();
   const failures: string[] = [];
+  // A peer link that a late renewal broke keeps failing requests until it has reconnected.
+  let lateAt = Number.NEGATIVE_INFINITY;
+  let checkedAt = performance.now();
+  const wasLateRecently = (): boolean => {
+    const now = performance.now();
+    if (isLate() || now - checkedAt > STALL_MS) lateAt = now;
+    checkedAt = now;
+    return now - lateAt < LIFE_MS;
+  };
+  const checks = setInterval(wasLateRecently, STALL_MS / 4);
+  clients.push({ [Symbol.dispose]: () => clearInterval(checks) });
   const repeat = async (name: string, act: () => Promise<unknown>): Promise<void> => {
     while (!isOver) {
       const from = performance.now();
@@ -134,7 +147,7 @@ it('certificates with lives of seconds are renewed under load, and no request fa
       } catch (error) {
         // A connection lasts as long as the certificate with which it began, of which half was left.
         const isSlow = performance.now() - from > LIFE_MS / 2;
-        if (!isSlow && !isLate() && !PASSING.test(String(error))) failures.push(`${name}: ${error}`);
+        if (!isSlow && !wasLateRecently() && !PASSING.test(String(error))) failures.push(`${name}: ${error}`);
       }
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }

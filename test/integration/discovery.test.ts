@@ -7,6 +7,7 @@ import { SeededRandom } from '../../src/base/random.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
 import { Discovery, type FoundNode } from '../../src/servers/discovery/discovery.ts';
 import type { Discovered } from '../../src/handle/node-handle.ts';
+import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 const LOOPBACK = { address: '127.0.0.1', name: 'lo' };
 const GROUP = '224.0.0.251';
@@ -128,7 +129,9 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('moves to another address of the machine, is found there, and searches anew', async () => {
+  it('moves to another address of the machine, is found there, and searches anew', {
+    skip: skipWithoutLoopback('127.0.0.2'),
+  }, async () => {
     const [stays, moves] = [new Watched('stays'), new Watched('moves')];
     try {
       stays.discovery.announce(at(4151));

@@ -33,7 +33,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
   async function adviceOf(options: NodeOptions): Promise<string> {
     const node = await start(options);
     const until = performance.now() + 60_000;
-    const isEarly = / no answer yet| closed before an answer came/;
+    const isEarly = / no response yet| closed before an answer came/;
     while (node.view().waiting === undefined || isEarly.test(node.view().waiting?.advice ?? '')) {
       assert.ok(performance.now() < until, 'it never said what it waits for');
       await new Promise((resolve) => setTimeout(resolve, 50));
@@ -63,34 +63,40 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     const nowhere = `127.0.0.1:${(server.address() as AddressInfo).port}`;
     await new Promise((resolve) => server.close(resolve));
     const advice = await adviceOf({ clusterName: ALPHA, join: nowhere });
-    assert.equal(advice, `--join does not lead to a cluster; ${nowhere}: connection refused`);
+    assert.equal(advice, `no cluster was found through --join; ${nowhere}: connection refused`);
   });
 
   it('says of which port it was told instead of that of gossip', async () => {
     const ports = [at(alpha, 'ep.raft'), at(alpha, 'ep.clusterfunk.management'), at(alpha, 'ep.http')];
     const advice = await adviceOf({ clusterName: ALPHA, join: ports });
     for (const [index, name] of ['Raft', 'management', 'HTTP'].entries())
-      assert.ok(advice.includes(`${ports[index]}: that is the ${name} port of a funknode; gossip is on 7946`), advice);
+      assert.ok(
+        advice.includes(`${ports[index]}: that is the ${name} port of a funknode; the default gossip port is 7946`),
+        advice,
+      );
     assert.doesNotMatch(advice, /bootstrap/);
   });
 
   it('says that another cluster is there', async () => {
     const address = at(alpha, 'ep.serf');
     const advice = await adviceOf({ clusterName: 'beta', join: address });
-    assert.equal(advice, `--join does not lead to a cluster; ${address}: it is of cluster "${ALPHA}", not "beta"`);
+    assert.equal(
+      advice,
+      `no cluster was found through --join; ${address}: it belongs to cluster "${ALPHA}", not "beta"`,
+    );
   });
 
   it('says that the gossip keys differ, or that it has none', async () => {
     const address = at(sealed, 'ep.serf');
     const join = { clusterName: SEALED, join: address };
     const [other, none] = await Promise.all([adviceOf({ ...join, encrypt: key() }), adviceOf(join)]);
-    assert.equal(other, `--join does not lead to a cluster; ${address}: the gossip keys differ`);
-    assert.match(none, /: it encrypts gossip, and this node has no key: secured clusters are joined with --token$/);
+    assert.equal(other, `no cluster was found through --join; ${address}: the gossip keys differ`);
+    assert.match(none, /: it encrypts gossip, but this node has no key: use --token to join a secured cluster$/);
   });
 
   it('says that a name is none', async () => {
     const advice = await adviceOf({ clusterName: ALPHA, join: 'nowhere.invalid' });
-    assert.match(advice, /^--join does not lead to a cluster; nowhere\.invalid: .*\((?:ENOTFOUND|EAI_AGAIN)\)$/);
+    assert.match(advice, /^no cluster was found through --join; nowhere\.invalid: .*\((?:ENOTFOUND|EAI_AGAIN)\)$/);
   });
 
   it('advises to found a cluster when everybody who was named has answered, and has none', async () => {
@@ -98,7 +104,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     const advice = await adviceOf({ clusterName, join: at(undecided, 'ep.serf') });
     assert.match(
       advice,
-      /^nobody that answered has a cluster: if there was one, start its voters with their data; .* give one node --bootstrap$/,
+      /^none of the nodes that responded belongs to a cluster: if there was one, start its voters with their data; .* pass --bootstrap to one node$/,
     );
   });
 });

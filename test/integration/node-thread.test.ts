@@ -126,7 +126,7 @@ for (const thread of ['own', 'caller'] as const) {
       assert.ok(typeof address === 'object' && address !== null);
       const node = new FunkNode(options({ thread, raftEndpoint: `127.0.0.1:${address.port}` }));
       await assert.rejects(node.start(), (error: Error & { code?: unknown; exitCode?: unknown; cause?: unknown }) => {
-        assert.match(error.message, /raft-endpoint 127\.0\.0\.1:\d+: the port is taken/);
+        assert.match(error.message, /raft-endpoint 127\.0\.0\.1:\d+: the port is already in use/);
         assert.equal((error.cause as { code?: unknown }).code, 'EADDRINUSE');
         return error.code === 'FUNK_ENDPOINT_UNUSABLE' && error.exitCode === 78;
       });
@@ -359,7 +359,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       out += bytes.toString();
     });
     // From the first sign of b on this thread does nothing but ask. Were it to release, b would serve at once.
-    await until('b is here', () => a.members.length === 2);
+    await until('b joined', () => a.members.length === 2);
     let servedLast = 0;
     const shards = Array.from({ length: 10_000 }, (_, shard) => shard);
     let served = shards;
@@ -397,7 +397,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     const told: NodeEvent[] = [];
     const config = resolveNodeConfig(options());
     const body = new URL('./programs/breaking-node-worker.js', import.meta.url);
-    const node = new ThreadNode(config, { onEvent: (event) => told.push(event) }, body);
+    const node = new ThreadNode(config, { onEvent: (event) => told.push(event) }, { file: body });
     await node.start();
     const handle = node.handle;
     assert.ok(handle !== undefined);
@@ -411,8 +411,8 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     handle.setTags(new Map([['break', 'now']])).catch((error: unknown) => assert.ok(error instanceof StoppedError));
     await assert.rejects(query, StoppedError);
     const last = told.at(-1);
-    assert.ok(last?.kind === 'stopped' && last.exitCode === 70, JSON.stringify(last));
-    assert.match(last.reason, /the thread of the node .* failed: broken as asked/);
+    assert.ok(last?.kind === 'stopped' && last.exitCode === 1, JSON.stringify(last));
+    assert.match(last.reason, /the node's thread .* failed: broken as asked/);
     assert.deepEqual([handle.owns(17 as ShardId), handle.view().holdsLease], [undefined, false]);
     await node.stop();
   });
@@ -426,14 +426,14 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       await until('it has stopped', () => told.at(-1)?.kind === 'stopped');
       const last = told.at(-1);
       assert.ok(last?.kind === 'stopped' && last.exitCode === 70);
-      assert.match(last.reason, /a turn of the node failed: TypeError: a planted mistake/);
+      assert.match(last.reason, /the node loop failed: TypeError: a planted mistake/);
       assert.equal(handle.owns(17 as ShardId), undefined);
       await node.stop();
       await assert.rejects(handle.drain(), StoppedError);
     };
     const told: NodeEvent[] = [];
     const body = new URL('./programs/breaking-node-worker.js', import.meta.url);
-    const own = new ThreadNode(resolveNodeConfig(options()), { onEvent: (event) => told.push(event) }, body);
+    const own = new ThreadNode(resolveNodeConfig(options()), { onEvent: (event) => told.push(event) }, { file: body });
     await own.start();
     await ended(own, told);
     t.mock.method(Peers.prototype, 'onDiscovered', () => {
@@ -445,12 +445,12 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     await ended(caller, heard);
   });
 
-  it('names the module that a bundle has left out', async () => {
+  it('names the module that its thread cannot load', async () => {
     const body = new URL('./nowhere/node-worker.js', import.meta.url);
-    const node = new ThreadNode(resolveNodeConfig(options()), { onEvent: () => undefined }, body);
+    const node = new ThreadNode(resolveNodeConfig(options()), { onEvent: () => undefined }, { file: body });
     await assert.rejects(node.start(), (error: NodeThreadError) => {
       assert.ok(error instanceof NodeThreadError);
-      assert.match(error.message, /nowhere\/node-worker\.js.*leave the package funknode out of the bundle/);
+      assert.match(error.message, /nowhere\/node-worker\.js\) failed: Cannot find module/);
       return error.exitCode === 70;
     });
     await node.stop();
@@ -462,7 +462,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     const node = new FunkNode(config);
     await assert.rejects(node.start(), (error: ConfigError) => {
       assert.ok(error instanceof ConfigError);
-      return /^tags: .*no plain data/.test(error.message);
+      return /^tags: .*only plain data/.test(error.message);
     });
     await node.stop();
   });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import dns from 'node:dns';
-import { getEventListeners } from 'node:events';
+import { getEventListeners, on } from 'node:events';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -39,6 +39,23 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
     await node.ready({ timeoutMs: 60_000 });
     assert.deepEqual([isTaken, node.state, node.owns(4711)?.shard], [true, 'Operational', 4711]);
     assert.equal(node.ownerOf('cart-17'), node.id);
+  });
+
+  it('reports a long wait as a process warning when there is no logger', async () => {
+    await using node = new FunkNode(options({ bootstrapExpect: 3 }));
+    await node.start();
+    const controller = new AbortController();
+    const waiting = node.ready({ signal: controller.signal });
+    for await (const [warning] of on(process, 'warning') as AsyncIterable<[Error]>) {
+      if (warning.name !== 'FunknodeWarning') continue;
+      assert.match(
+        warning.message,
+        /^ready\(\) has been waiting for 5 s: the node is Joining; 2 more nodes are needed/,
+      );
+      break;
+    }
+    controller.abort();
+    await assert.rejects(waiting, { name: 'AbortError' });
   });
 
   it('says what is lacking when its time is over, and ends by the signal and by the stop', async () => {

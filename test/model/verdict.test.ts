@@ -30,7 +30,7 @@ const worst = (given: Partial<ClusterFacts>): string => {
 
 describe('the verdict on a cluster', () => {
   it('says how many voters may be lost while all is well', () => {
-    assert.equal(worst({}), 'well: Operational: 2 of 5 voters may be lost, every shard is served.');
+    assert.equal(worst({}), 'well: Operational: 2 of 5 voters can fail, every shard is served.');
     assert.match(worst({ members: [member('n1')] }), /^well: .*The loss of the only voter would stop the cluster/);
     assert.equal(worst({ members: [member('n1', { isVoter: false })] }), 'well: Operational: every shard is served.');
   });
@@ -49,22 +49,31 @@ describe('the verdict on a cluster', () => {
       found.map(({ severity }) => severity),
       ['fault', 'warning', 'warning'],
     );
-    assert.match(found[0].text, /^No majority: 2 of 3 voters are missing: n2, n4\./);
+    assert.match(found[0].text, /^No quorum: 2 of 3 voters are missing: n2, n4\./);
     assert.deepEqual([found[0].advice, found[0].forMs], ['Start one of them.', 3_000]);
+  });
+
+  it('quotes the name of a member in the command that it suggests', () => {
+    const advice = (name: string): string | undefined =>
+      findingsOf(facts({ members: [member('n1'), member(name, { status: 'failed', isVoter: false })] }))
+        .map((finding) => finding.advice.split(': funkctl ')[1])
+        .find((command) => command !== undefined);
+    assert.equal(advice('a; reboot'), 'force-leave "a; reboot"');
+    assert.equal(advice('--prune'), 'force-leave "--" "--prune"');
   });
 
   it('names a dead voter, and the command that removes it', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3')];
     const [first] = findingsOf(facts({ members }));
-    assert.equal(first.text, 'A voter is down: n2. No further voter may be lost.');
+    assert.equal(first.text, 'A voter is down: n2. The cluster cannot tolerate another voter failure.');
     assert.match(first.advice, /: funkctl node rm n2$/);
   });
 
   it('tells of shards without an owner, a missing leader, moves and a drain', () => {
     assert.match(worst({ unserved: 2_500 }), /^fault: 2,500 of 10,000 shards have lost their owner/);
-    assert.match(worst({ leader: '' }), /^fault: Nobody leads/);
-    assert.match(worst({ leader: '', state: 'Joining' }), /^notice: n1 joins/);
-    assert.match(worst({ isMoving: true }), /^notice: Shards move/);
+    assert.match(worst({ leader: '' }), /^fault: No leader/);
+    assert.match(worst({ leader: '', state: 'Joining' }), /^notice: n1 is joining/);
+    assert.match(worst({ isMoving: true }), /^notice: Shards are moving/);
     assert.match(worst({ state: 'Draining' }), /^notice: n1 is drained/);
   });
 
@@ -72,10 +81,10 @@ describe('the verdict on a cluster', () => {
     assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^warning: The disk of n1 is full/);
     assert.match(
       worst({ members: [member('n1', { ailment: 'loop' })] }),
-      /^warning: An overloaded machine slows down n1/,
+      /^warning: An overloaded machine is slowing down n1/,
     );
-    assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*ends in 3 days/);
-    assert.match(worst({ certificate: { leftMs: -1, isOverdue: true } }), /^fault: .*has ended/);
+    assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3 days/);
+    assert.match(worst({ certificate: { leftMs: -1, isOverdue: true } }), /^fault: .*has expired/);
     assert.match(worst({ certificate: { leftMs: 9e9, isOverdue: false } }), /^well/);
   });
 
@@ -83,6 +92,6 @@ describe('the verdict on a cluster', () => {
     const members = Array.from({ length: 3_000 }, (_, at) =>
       member(`n${at}`, { status: at < 900 ? 'failed' : 'alive', isVoter: at >= 2_995 }),
     );
-    assert.match(worst({ members }), /^notice: 900 members do not answer: n0, n1, n2, n3 and 896 more\.$/);
+    assert.match(worst({ members }), /^notice: 900 members are not responding: n0, n1, n2, n3 and 896 more\.$/);
   });
 });

@@ -62,11 +62,11 @@ describe('the check of an application', () => {
     const ask = (check: string, timeoutMs = 60_000): Promise<string | undefined> =>
       probeOf(check, timeoutMs, () => beats)();
     assert.equal(await ask(`${base}/well`), undefined);
-    assert.match((await ask(`${base}/ill`)) ?? '', /ill answers 503/);
-    assert.match((await ask(`${base}/hangs`, 50)) ?? '', /not answered within 50 ms/);
+    assert.match((await ask(`${base}/ill`)) ?? '', /ill returned status 503/);
+    assert.match((await ask(`${base}/hangs`, 50)) ?? '', /not respond within 50 ms/);
     assert.equal(await ask('exit 0'), undefined);
-    assert.match((await ask('exit 3')) ?? '', /ended with 3/);
-    assert.match((await ask('sleep 60', 50)) ?? '', /not ended within 50 ms/);
+    assert.match((await ask('exit 3')) ?? '', /exited with 3/);
+    assert.match((await ask('node -e "setTimeout(Object, 60000)"', 50)) ?? '', /not exit within 50 ms/);
     const heard = probeOf('heartbeat', 1_000, () => beats);
     assert.match((await heard()) ?? '', /no heartbeat/);
     beats += 1;

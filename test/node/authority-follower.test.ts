@@ -143,7 +143,7 @@ describe('an exchange of the certificate authority', { timeout: 120_000 }, () =>
     assert.equal((await client.exchangeAuthority({ exchange })).phase, 'trusting');
     const { status } = await client.status();
     assert.deepEqual([status.authorityPhase, status.authorityWaitingFor], ['trusting', ['n3']]);
-    await assert.rejects(client.exchangeAuthority({ exchange: 'other' }), /another exchange/);
+    await assert.rejects(client.exchangeAuthority({ exchange: 'other' }), /another CA rotation/);
 
     n3.follow();
     await advance(client, 'signing', { exchange });

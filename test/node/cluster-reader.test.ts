@@ -170,7 +170,7 @@ describe('the reader of a node', () => {
     handle.emit({ kind: 'leaderChanged', leader: 'n3' as NodeId, term: 9 as never });
     assert.equal(await waiting, 'n3');
     const ended = leaders.next();
-    handle.emit({ kind: 'stopped', reason: 'left in order', exitCode: 0 });
+    handle.emit({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
     assert.deepEqual(await ended, { value: undefined, done: true });
     assert.equal(handle.listenerCount, 0);
   });

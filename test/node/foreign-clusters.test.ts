@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import type { TlsIdentity } from '../../src/io/tls/tls-identity.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
@@ -41,12 +42,29 @@ describe('a second cluster of the same name', () => {
     const texts = log.lines.map(({ fields }) => String(Reflect.get(fields, 'text'))).sort();
     const [secured, plain] = nodes.map(({ server }) => formatEndpoint(server.endpoint));
     assert.ok(
-      texts.some((text) => text.startsWith(`${secured} is of another cluster named demo, which is secured by`)),
+      texts.some((text) =>
+        text.startsWith(`${secured} belongs to another cluster named demo, which was secured separately`),
+      ),
     );
     assert.ok(
-      texts.some((text) => text.startsWith(`${plain} is of another cluster named demo, which is not secured. Keep`)),
+      texts.some((text) =>
+        text.startsWith(`${plain} belongs to another cluster named demo, which is not secured. Keep`),
+      ),
     );
     for (const { server } of nodes) await server.close();
     assert.equal(log.lines.length, 2);
+  });
+
+  it('becomes a process warning when the application has no logger', async (t) => {
+    const { server } = await nodeWith(new TestAuthority().node('n9'));
+    t.after(() => server.close());
+    const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
+    const options = { handle, identity: ours.node('n1'), logger: new KeptLog(), now: Date.now, patienceMs: 0 };
+    using clusters = new ForeignClusters({ ...options, isSilent: true });
+    clusters.heard([server.endpoint]);
+    const signal = AbortSignal.timeout(60_000);
+    let warning = new Error('none yet');
+    while (warning.name !== 'FunknodeWarning') [warning] = (await once(process, 'warning', { signal })) as [Error];
+    assert.match(warning.message, /another cluster named demo/);
   });
 });

@@ -45,7 +45,7 @@ describe('a node with a token', () => {
     const [wanted, other] = [await cluster(), await cluster()];
     const refused = (join: TokenJoin, text: RegExp): Promise<void> =>
       assert.rejects(joinByToken(join), (error) => error instanceof ConfigError && text.test(error.message));
-    await refused(joinOf(wanted.token, [other.address]), /another cluster than the token/);
+    await refused(joinOf(wanted.token, [other.address]), /a different cluster than the token/);
     const join = joinOf(wanted.token, [wanted.address]);
     await refused({ ...join, subject: { ...join.subject, clusterName: 'shop' } }, /--cluster-name clusterfunk$/);
   });

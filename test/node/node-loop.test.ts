@@ -12,14 +12,19 @@ import { openMemoryStorage } from '../../src/io/storage/memory-log.ts';
 import { NodeLoop, type Performer } from '../../src/node/node-loop.ts';
 import { SystemClock } from '../../src/io/system-clock.ts';
 import { SystemRandom } from '../../src/io/system-random.ts';
+import { ContainedFailures } from '../../src/model/contained-failures.ts';
+import type { Logger } from '../../src/model/ports/logger.ts';
 
 interface Rig {
+  /** The texts of logged internal errors. */
+  readonly logged: string[];
   readonly loop: NodeLoop;
   readonly stops: { readonly reason: string; readonly exitCode: number }[];
   readonly performed: string[];
 }
 
-function rig(): Rig {
+/** `failing`: the kind of effect that throws. */
+function rig(failing?: string): Rig {
   const clock = new SystemClock();
   const identity = openMemoryStorage({ nodeId: 'a' as NodeId });
   const start = {
@@ -36,6 +41,7 @@ function rig(): Rig {
   const performed: string[] = [];
   const performer: Performer = {
     perform: (effect) => {
+      if (effect.kind === failing) throw new TypeError('a planted mistake');
       if (effect.kind !== 'stop') {
         performed.push(effect.kind);
         return;
@@ -44,8 +50,10 @@ function rig(): Rig {
       loop.stop(effect.reason, effect.exitCode);
     },
   };
-  const loop = new NodeLoop(cluster, clock, performer);
-  return { loop, stops, performed };
+  const logged: string[] = [];
+  const logger: Logger = { log: (_level, _event, { text }) => logged.push(String(text)), child: () => logger };
+  const loop = new NodeLoop(cluster, clock, performer, new ContainedFailures(logger, () => 0));
+  return { loop, stops, performed, logged };
 }
 
 async function turns(count = 3): Promise<void> {
@@ -76,6 +84,34 @@ describe('the loop around the core', () => {
       ['STOPPED'],
     );
     assert.equal(events.at(-1)?.kind, 'stopped');
+  });
+
+  it('keeps running when the callback of a request, or a send, throws', async () => {
+    const { loop, stops, logged } = rig('openStream');
+    loop.post(START);
+    await turns();
+    loop.request({ kind: 'join', addresses: [{ host: '127.0.0.1', port: 1 }] }, () => undefined);
+    loop.request({ kind: 'undrain' }, () => {
+      throw new TypeError('a broken callback');
+    });
+    await turns();
+    assert.deepEqual(stops, []);
+    loop.stop('over', 0);
+    assert.deepEqual(logged.toSorted(), [
+      'answering a request failed: TypeError: a broken callback',
+      'openStream failed: TypeError: a planted mistake',
+    ]);
+  });
+
+  it('stops with 1, not 70, when the runtime fails to perform a write', async () => {
+    const { loop, stops } = rig('identify');
+    loop.post(START);
+    await turns();
+    loop.stop('over', 0);
+    assert.deepEqual(
+      stops.map(({ exitCode }) => exitCode),
+      [1],
+    );
   });
 
   it('performs nothing of a turn after its stop', async () => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { ConfigError } from '../../src/config/config-error.ts';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
-import { IdentityFolder, IdentityFolderError } from '../../src/io/tls/identity-folder.ts';
+import { certificatesIn, IdentityFolder, IdentityFolderError } from '../../src/io/tls/identity-folder.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';
 import type { ClusterId, NodeId } from '../../src/model/ids.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
@@ -14,6 +14,7 @@ import { openSecurity, type SecurityStart } from '../../src/node/open-security.t
 import { keepRound } from '../../src/node/secure-rounds.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 import { KeptLog } from '../servers/management/cluster-of-two.ts';
+import { skipOnWindows } from '../tools/platform-needs.ts';
 
 const DAY_MS = 86_400_000;
 const base = mkdtempSync(join(tmpdir(), 'funk-identity-'));
@@ -55,7 +56,9 @@ describe('the identity of a node', () => {
     assert.equal(await openSecurity(startOf('plain', { config: settings })), undefined);
   });
 
-  it('is in files that nobody else can read; a start closes them again, and says so', async () => {
+  it('is in files that nobody else can read; a start closes them again, and says so', {
+    skip: skipOnWindows('file modes'),
+  }, async () => {
     await openSecurity(startOf('open'));
     const path = join(base, 'open/tls/node.pem');
     assert.deepEqual([statSync(path).mode & 0o777, statSync(join(base, 'open/tls')).mode & 0o777], [0o600, 0o700]);
@@ -63,7 +66,7 @@ describe('the identity of a node', () => {
     log.lines.length = 0;
     await openSecurity(startOf('open'));
     assert.equal(statSync(path).mode & 0o777, 0o600);
-    assert.match(JSON.stringify(log.lines), /others on this machine could read or write it/);
+    assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
   });
 
   it('is made for the cluster that the node has data of, and waits there for the other nodes', async () => {
@@ -107,20 +110,49 @@ describe('the identity of a node', () => {
     };
     const logger: Logger = { log, child: () => logger };
     assert.ok((await openSecurity(startOf('clock', { now: () => now, logger }))) !== undefined);
-    assert.match(said.join(), /^the clock of this machine says 1970-01-01T.* waits until the clock is set$/);
+    assert.match(said.join(), /^this machine's clock shows 1970-01-01T.* waiting until the clock is set$/);
+  });
+
+  it('is usable at once after a clock that was three days ahead is corrected', async () => {
+    await openSecurity(startOf('ahead', { now: () => Date.now() + 3 * DAY_MS }));
+    const security = await openSecurity(startOf('ahead', { signal: AbortSignal.abort() }));
+    const chain = certificatesIn(security?.identity.material.certificate ?? '');
+    assert.deepEqual(
+      chain.map((pem) => Date.parse(new X509Certificate(pem).validFrom) < Date.now()),
+      [true, true],
+    );
+  });
+
+  it('names the remedy when the CA is not valid yet by a plausible clock', async () => {
+    await openSecurity(startOf('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
+    const logger = new KeptLog();
+    await assert.rejects(openSecurity(startOf('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
+    assert.match(JSON.stringify(logger.lines), /a clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//);
   });
 
   it('is refused with what to do when it does not fit', async () => {
     await openSecurity(startOf('other'));
     const token = newToken(new TestAuthority().authority.certificate).text;
-    await refused(startOf('other', { nodeId: 'n2' as NodeId }), /has the certificate of n1, and this node is n2: move/);
-    await refused(startOf('other', { config: { ...settings, token } }), /another cluster than .*other\/tls/);
+    await refused(
+      startOf('other', { nodeId: 'n2' as NodeId }),
+      /contains the certificate of n1, but this node is n2: move/,
+    );
+    await refused(startOf('other', { config: { ...settings, token } }), /a different cluster than .*other[\\/]tls/);
     const joining = { ...settings, secure: true, join: ['127.0.0.1:1'] };
-    await refused(startOf('new', { config: joining }), /secure: it creates a cluster, .*: to join .* give --token/);
-    await refused(startOf('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }), /secure: not together/);
+    await refused(
+      startOf('new', { config: joining }),
+      /secure: this option creates a new cluster .*: to join .* use --token/,
+    );
+    await refused(
+      startOf('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }),
+      /secure: cannot be combined/,
+    );
     await refused(startOf('new', { config: { ...settings, plainConnections: 'sent' } }), /has no certificate yet/);
     await refused(startOf('new', { config: { ...settings, token: 'hunter2' } }), /neither a token.*\(ENOENT\)$/);
-    await refused(startOf('new', { config: { ...settings, token: token.slice(0, 60) } }), /token: it is cut off/);
+    await refused(
+      startOf('new', { config: { ...settings, token: token.slice(0, 60) } }),
+      /token: the value is truncated/,
+    );
     writeFileSync(join(base, 'other/tls/node.pem'), 'x');
     await assert.rejects(openSecurity(startOf('other')), IdentityFolderError);
   });

@@ -72,8 +72,8 @@ describe('a running cluster that is secured', () => {
     cluster.add('serf', undefined, 'left');
     const first = cluster.rounds.get('a') ?? assert.fail();
     const unready = [
-      'without a certificate: b (restart with --token, of "funkctl token create")',
-      'down, and without a certificate: c (start with --token, or remove: "funkctl node rm")',
+      'without a certificate: b (restart with a --token from "funkctl token create")',
+      'down, and without a certificate: c (start with --token, or remove with "funkctl node rm")',
     ];
     assert.deepEqual(first.notReady, unready);
     await assert.rejects(first.finish(signal), /not all nodes are ready: without a certificate: b .*: c /);
@@ -89,7 +89,7 @@ describe('a running cluster that is secured', () => {
       [...cluster.identities.values()].map(({ plain }) => plain),
       ['refused', 'refused', 'refused'],
     );
-    await assert.rejects(first.finish(signal), /secured already/);
+    await assert.rejects(first.finish(signal), /already secured/);
   });
 
   it('waits no longer than who asked, and goes on when a node that held it up is back', async () => {

@@ -31,6 +31,6 @@ it('a node that nobody takes is told whether it was removed, or the authority wa
   present.shutOut([{ node: 'n2' as NodeId, before: 2, by: 'ann' }]);
   assert.match((await why(at)) ?? '', /n2 was removed from the cluster by ann: stop it/);
   const later = new TestAuthority(ours.domain);
-  assert.match((await why(await nodeWith(later.node('n1')))) ?? '', /exchanged .* start it once with --token/);
+  assert.match((await why(await nodeWith(later.node('n1')))) ?? '', /rotated its CA .* start it once with a --token/);
   assert.equal(await why(await nodeWith(new TestAuthority().node('n1'))), undefined);
 });

@@ -90,7 +90,7 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     assert.deepEqual(await names('--status', 'failed|left'), []);
     assert.deepEqual(await names('--tag', 'zone=a', '--name', '.1'), ['f1']);
     assert.deepEqual(await names('--tag', 'role=w..'), ['s1']);
-    await assert.rejects(f1.ctl('members', '--name', '('), /no regular expression in RE2 syntax/);
+    await assert.rejects(f1.ctl('members', '--name', '('), /must be an RE2 regular expression/);
   });
 
   it('reachability names a frozen member, and fails', async () => {

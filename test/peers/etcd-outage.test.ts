@@ -30,7 +30,6 @@ describe('a standalone etcd of three members', () => {
       lease: '3s',
     });
     await load.begin();
-    const { leader } = load;
     const during = async (what: string, harm: () => Promise<void> | void, ms: number): Promise<void> => {
       const since = performance.now();
       await harm();
@@ -43,13 +42,19 @@ describe('a standalone etcd of three members', () => {
     for (let round = 0; round < ROUNDS; round++) {
       // Each member in turn: nodes ask different ones first.
       const leading = await etcd.leader();
+      const { leader } = load;
       await during('a member stopped', () => etcd.stop((leading + 1) % 3), OUTAGE_MS);
       await during('it came back', () => etcd.restart((leading + 1) % 3), RETURN_MS);
       await during('another hung', () => etcd.signal((leading + 2) % 3, 'SIGSTOP'), OUTAGE_MS);
       await during('it woke', () => etcd.signal((leading + 2) % 3, 'SIGCONT'), RETURN_MS);
       await during('the leader of etcd hung', () => etcd.signal(leading, 'SIGSTOP'), OUTAGE_MS);
-      await during('it woke', () => etcd.signal(leading, 'SIGCONT'), RETURN_MS);
+      assert.equal(load.leader, leader, 'the same node leads all along');
+      // When etcd's old leader resumes, 3.4.23 sometimes revokes valid leases (https://github.com/etcd-io/etcd/issues/15247).
+      // The nodes must then elect a leader again, but requests only wait.
+      const resumedAt = performance.now();
+      etcd.signal(leading, 'SIGCONT');
+      await sleep(RETURN_MS);
+      assert.deepEqual((await load.until(resumedAt)).failed, [], 'the old leader of etcd resumed');
     }
-    assert.equal(load.leader, leader, 'the same node leads all along');
   });
 });

@@ -43,7 +43,10 @@ describe('a standalone etcd with certificates and users', () => {
     });
     const isRefusal = ({ fields }: LogLine): boolean => JSON.stringify(fields).includes('permission denied');
     const refusal = JSON.stringify((await node.waitFor('a refusal', isRefusal)).fields);
-    assert.ok(refusal.includes(`user \\"${USER}\\" wants to read the keys from /funknode/${cluster}/`), refusal);
+    assert.ok(
+      refusal.includes(`user \\"${USER}\\" needs permission to read the keys from /funknode/${cluster}/`),
+      refusal,
+    );
     await pause(3_000);
     assert.equal(node.lines.filter(isRefusal).length, 1);
 
@@ -59,7 +62,7 @@ describe('a standalone etcd with certificates and users', () => {
     await settled([node], { voters: 0 });
 
     await issue(tls);
-    await node.waitFor('the new files', ({ fields }) => /changed certificates are used/.test(String(fields['text'])));
+    await node.waitFor('the new files', ({ fields }) => /reloaded the certificates/.test(String(fields['text'])));
     await etcd.stop(0);
     await etcd.restart(0);
     // The lease of a leader that etcd does not hear is over long before.

@@ -60,7 +60,7 @@ describe('a standalone etcd in the place of Raft', () => {
     );
     // The first cause may be that there is no leader; when etcd has been silent for some seconds, it is that.
     const isNamed = ({ event, fields }: LogLine): boolean =>
-      event === 'waiting' && /etcd at http.* does not answer/.test(JSON.stringify(fields));
+      event === 'waiting' && /etcd at http.* is not responding/.test(JSON.stringify(fields));
     await (all[0] as NodeProcess).waitFor('the silence of etcd', isNamed, 60_000, from[0]);
     etcd.signal(0, 'SIGCONT');
     await settled(all, { voters: 0 });

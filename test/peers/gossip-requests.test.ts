@@ -65,7 +65,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     const end = node.gossip.onQuery((query) => {
       assert.deepEqual([query.name, text(query.payload), query.source], ['uptime', 'please', 'web1']);
       second = query.respond('12 days').then(async () => {
-        await assert.rejects(query.respond('again'), /answered already/);
+        await assert.rejects(query.respond('again'), /already answered/);
       });
     });
     const told = await agent.cli('query', '-format=json', '-timeout=2s', 'uptime', 'please');
@@ -85,7 +85,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     const tool = [FUNKCTL, '--endpoint', formatEndpoint(management)];
     await runProgram(process.execPath, [...tool, 'event', 'third', 'v3']);
     const asked = await runProgram(process.execPath, [...tool, 'query', 'load', '--wait', '1s', '--tag', 'role=^w']);
-    assert.match(asked, /Ack from 'web1'\nResponse from 'web1': 0\.42\n\nTotal Acks: 1\nTotal Responses: 1\n/);
+    assert.match(asked, /Ack from 'web1'\nResponse from 'web1': 0\.42\nTotal Acks: 1\nTotal Responses: 1\n/);
     await until('all three events', () => seen.length === 3 || seen.join(), 45_000);
     assert.deepEqual(seen.sort(), ['deploy v1', 'release v2', 'third v3']);
     for (const name of ['deploy', 'third'])

@@ -13,6 +13,7 @@ import type { NodeMetrics } from '../../src/servers/metrics/node-metrics.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { countingStats, LineLogger, sampleMetrics } from '../servers/metrics/sample-node.ts';
 import { peerOrSkip } from './peer.ts';
+import { failTest } from '../fake-failures.ts';
 
 const NAMES: readonly string[] = ['n1', 'n2', 'n3'];
 /** For the start of Prometheus and three scrapes, one a second. */
@@ -53,7 +54,9 @@ async function threeNodes(): Promise<Trio> {
     const source = sampleMetrics(handle);
     metrics.push(source);
     const endpoint = { host: '127.0.0.1', port: 0 };
-    servers.push(await createHttpServer({ handle, endpoint, metrics: source, logger: new LineLogger() }));
+    servers.push(
+      await createHttpServer({ handle, reportFailure: failTest, endpoint, metrics: source, logger: new LineLogger() }),
+    );
   }
   const members = NAMES.map((name, at) => ({ name, tags: { 'ep.http': `127.0.0.1:${servers[at]?.local.port}` } }));
   for (const handle of handles) handle.change({ members: fakeView({ id: 'n1', members }).members });

@@ -10,12 +10,13 @@ const QUIET_MS = budget({ full: 8_000, long: 600_000 });
 
 /** LAN timing: a death is believed some ten seconds later; after 24 s of suspicion at the latest, when nobody confirms it. */
 const FAILURE_MS = 60_000;
-/** Gossip misses one member in a hundred, which then learns by push/pull, every 30 s. */
-const HEALED_MS = 45_000;
+/** Gossip can miss a member, which then learns by push/pull: every 30 s, with a random member that may not know either. */
+const HEALED_MS = 150_000;
+const REPEAT_MS = 3_000;
 
 describe('a cluster of real Serf agents and our nodes', {
   skip: skipWithout('serf'),
-  timeout: QUIET_MS + 240_000,
+  timeout: QUIET_MS + 420_000,
 }, () => {
   const agents = new Map<string, SerfAgent>();
   const nodes = new Map<string, SerfOnSockets>();
@@ -56,6 +57,19 @@ describe('a cluster of real Serf agents and our nodes', {
         },
         timeoutMs,
       );
+    }
+  }
+
+  /** Repeats the force-leave of f3 and s3 until it is seen: gossip can miss a member, and push/pull does not carry `prune`. */
+  async function forceLeaveUntil(prune: boolean, statuses: string, viewers: readonly string[]): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      await agent('s1').cli('force-leave', ...(prune ? ['-prune'] : []), 'f3');
+      await node('f1').ask((requestId) => ({ kind: 'forceLeave', requestId, node: 's3', prune }));
+      try {
+        return await everyoneSees(statuses, viewers, REPEAT_MS);
+      } catch (error) {
+        if (attempt === 5) throw error;
+      }
     }
   }
 
@@ -192,12 +206,8 @@ describe('a cluster of real Serf agents and our nodes', {
     await everyoneSees(`${stayed} f2:alive f3:failed s2:alive s3:failed`, ['s1', 'f1']);
     await everyoneSees(`${stayed} f2:alive s2:alive`, ['s2', 'f2']);
 
-    await agent('s1').cli('force-leave', 'f3');
-    await node('f1').ask((requestId) => ({ kind: 'forceLeave', requestId, node: 's3', prune: false }));
-    await everyoneSees(`${stayed} f2:alive f3:left s2:alive s3:left`, ['s1', 'f1']);
-    await agent('s1').cli('force-leave', '-prune', 'f3');
-    await node('f1').ask((requestId) => ({ kind: 'forceLeave', requestId, node: 's3', prune: true }));
-    await everyoneSees(`${stayed} f2:alive s2:alive`, ['s1', 's2', 'f1', 'f2']);
+    await forceLeaveUntil(false, `${stayed} f2:alive f3:left s2:alive s3:left`, ['s1', 'f1']);
+    await forceLeaveUntil(true, `${stayed} f2:alive s2:alive`, ['s1', 's2', 'f1', 'f2']);
   });
 
   it('makes a second agent of one name stop, and keeps the first', async () => {

@@ -13,16 +13,16 @@ import type {
   StoreQuery,
   StoreTransaction,
 } from '../../src/model/kv.ts';
-import type { WatchOutcome, WatchRequest } from '../../src/model/store-request.ts';
+import type { WatchRequest } from '../../src/model/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
-import type { ReadAnswer, Store, TxnAnswer } from '../../src/recipes/store.ts';
+import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store.ts';
 
 const AGAIN_MS = 100;
 const LIMIT_MS = 10_000;
 
 interface Watch {
   readonly request: WatchRequest;
-  readonly listener: (outcome: WatchOutcome) => void;
+  readonly listener: (outcome: StoreWatchOutcome) => void;
   readonly client: FakeClient;
   next: number;
 }
@@ -39,6 +39,8 @@ export class FakeStore {
   readonly leases: Map<LeaseId, Lease> = new Map();
   readonly watches: Set<Watch> = new Set();
   #events: KvEvent[] = [];
+  /** The keys at the revision `compacted`. */
+  #base: readonly (readonly [string, KeyValue])[] = [];
 
   /** The connection of one process. */
   connect(): FakeClient {
@@ -59,14 +61,50 @@ export class FakeStore {
   compact(): void {
     this.compacted = this.revision;
     this.#events = [];
+    this.#base = [...this.keys];
   }
 
-  select({ key, rangeEnd }: KeyRange): KeyValue[] {
+  /** Returns the function that restores it as etcd does: with its leases, and back to its revision. Connections break. */
+  backup(): () => void {
+    const { revision, compacted } = this;
+    const [keys, leases, events, base] = [[...this.keys], [...this.leases], [...this.#events], this.#base];
+    return () => {
+      Object.assign(this, { revision, compacted });
+      [this.#events, this.#base] = [[...events], base];
+      this.keys.clear();
+      for (const [name, kv] of keys) this.keys.set(name, kv);
+      this.leases.clear();
+      for (const [id, { ttlSeconds }] of leases)
+        this.leases.set(id, { ttlSeconds, endsAt: Date.now() + ttlSeconds * 1_000 });
+      for (const watch of this.watches) this.reconnect(watch);
+    };
+  }
+
+  reconnect(watch: Watch): void {
+    if (watch.client.isCut) return;
+    this.watches.delete(watch);
+    queueMicrotask(() => watch.listener({ kind: 'reconnected' }));
+  }
+
+  #keysAt(revision: number): Map<string, KeyValue> {
+    if (revision === 0 || revision === this.revision) return this.keys;
+    if (revision > this.revision)
+      throw new StoreRefusedError('etcdserver: mvcc: required revision is a future revision');
+    if (revision < this.compacted)
+      throw new StoreRefusedError('etcdserver: mvcc: required revision has been compacted');
+    const keys = new Map(this.#base);
+    for (const { kind, kv } of this.#events.filter((event) => event.kv.modRevision <= revision))
+      if (kind === 'put') keys.set(binaryText(kv.key), kv);
+      else keys.delete(binaryText(kv.key));
+    return keys;
+  }
+
+  select({ key, rangeEnd, revision = 0 }: KeyRange & { readonly revision?: number }): KeyValue[] {
     const isIn = ({ key: one }: KeyValue): boolean =>
       rangeEnd.length === 0
         ? compareBytes(one, key) === 0
         : compareBytes(one, key) >= 0 && compareBytes(one, rangeEnd) < 0;
-    return [...this.keys.values()].filter(isIn).sort((a, b) => compareBytes(a.key, b.key));
+    return [...this.#keysAt(revision).values()].filter(isIn).sort((a, b) => compareBytes(a.key, b.key));
   }
 
   read({ order = 'ascend', target = 'key', limit, maxCreateRevision = 0, ...range }: StoreQuery): KeyValue[] {
@@ -79,8 +117,10 @@ export class FakeStore {
   }
 
   holds({ key, target, operand, relation }: StoreCompare): boolean {
-    if (relation !== 'equal' || target === 'value' || target === 'lease') throw new Error('no recipe compares this');
-    return (this.keys.get(binaryText(key))?.[target] ?? 0) === operand;
+    if (target === 'value' || target === 'lease' || relation === 'less' || relation === 'notEqual')
+      throw new Error('no recipe compares this');
+    const found = this.keys.get(binaryText(key))?.[target] ?? 0;
+    return relation === 'equal' ? found === operand : found > operand;
   }
 
   apply(operations: readonly StoreOperation[]): KvResult[] {
@@ -162,8 +202,9 @@ export class FakeClient implements Store {
   }
 
   mend(): void {
+    if (!this.isCut) return;
     this.isCut = false;
-    for (const watch of this.#store.watches) if (watch.client === this) this.#store.tell(watch);
+    for (const watch of this.#store.watches) if (watch.client === this) this.#store.reconnect(watch);
   }
 
   async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
@@ -184,7 +225,7 @@ export class FakeClient implements Store {
     if (this.writesUnanswered > 0) {
       this.writesUnanswered -= 1;
       await sleep(limitMs ?? LIMIT_MS);
-      throw new OutcomeUnknownError('no answer: held back by the test');
+      throw new OutcomeUnknownError('no response: held back by the test');
     }
     if (this.answersLost > 0) {
       this.answersLost -= 1;
@@ -218,7 +259,7 @@ export class FakeClient implements Store {
     return [...this.#store.keys.values()].filter((kv) => kv.lease === lease).map(({ key }) => key);
   }
 
-  watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): () => void {
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
     const watch = { request, listener, client: this, next: request.startRevision };
     this.#store.watches.add(watch);
     this.#store.tell(watch);
@@ -238,7 +279,7 @@ export class FakeClient implements Store {
       if (!this.isCut) return this.#store.expire();
       await sleep(AGAIN_MS);
     } while (Date.now() < until && !this.#isClosed);
-    throw new UnreachableError('no answer: cut off by the test');
+    throw new UnreachableError('no response: cut off by the test');
   }
 }
 

@@ -6,13 +6,14 @@ import { type FakeClient, FakeStore } from './fake-store.ts';
 
 export const TTL_MS = 10_000;
 const STEP_MS = 100;
-const clocks = { monotonic: (): number => Date.now(), wall: (): number => Date.now() };
 /** Not driven: lets everything happen that waits for no time. */
 const { setImmediate: soon } = globalThis;
 
 export interface FakeProcess {
   readonly shared: Coordination;
   readonly connection: FakeClient;
+  /** How far the wall clock of this process is ahead. Tests set it. */
+  readonly clock: { aheadMs: number };
 }
 
 export class FakeWorld implements AsyncDisposable {
@@ -23,19 +24,21 @@ export class FakeWorld implements AsyncDisposable {
     mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.UTC(2030, 0, 1) });
   }
 
-  start(): FakeProcess {
+  start(aheadMs = 0): FakeProcess {
+    const clock = { aheadMs };
+    const clocks = { monotonic: (): number => Date.now(), wall: (): number => Date.now() + clock.aheadMs };
     const connection = this.store.connect();
     const context = new Context({ store: connection, clocks, namespace: 'test', ttlSeconds: TTL_MS / 1_000 });
-    const started = { shared: new Coordination(context), connection };
+    const started = { shared: new Coordination(context), connection, clock };
     this.#processes.push(started);
     return started;
   }
 
   /** Time passes, and everybody acts in it. */
-  async pass(ms: number): Promise<void> {
+  async pass(ms: number, stepMs: number = STEP_MS): Promise<void> {
     await settled();
-    for (let left = ms; left > 0; left -= STEP_MS) {
-      mock.timers.tick(Math.min(STEP_MS, left));
+    for (let left = ms; left > 0; left -= stepMs) {
+      mock.timers.tick(Math.min(stepMs, left));
       this.store.expire();
       await settled();
     }

@@ -84,11 +84,11 @@ describe('locks', () => {
     const lock = await shared.lock('a');
     world.store.apply([{ kind: 'delete', key: Buffer.from(lock.key), rangeEnd: new Uint8Array(0), prevKv: false }]);
     await world.pass(TTL_MS / 2);
-    assert.match(lock.signal.reason.message, /deleted its key/);
+    assert.match(lock.signal.reason.message, /its key was deleted/);
     const other = await shared.lock('a');
     for (const lease of world.store.leases.keys()) world.store.endLease(lease);
     await world.pass(TTL_MS / 2);
-    assert.match(other.signal.reason.message, /ended the lease/);
+    assert.match(other.signal.reason.message, /expired or revoked the lease/);
     assert.equal((await shared.lock('a')).held(), true);
   });
 

@@ -1,7 +1,6 @@
 /** Jobs that one of many processes runs: once, at planned times, for as long as it lives. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { CronExpression } from '../../src/recipes/cron.ts';
 import type { Term } from '../../src/recipes/hold.ts';
 import type { Run } from '../../src/recipes/schedule.ts';
 import { type FakeProcess, FakeWorld, settled, TTL_MS } from './fake-world.ts';
@@ -173,37 +172,6 @@ describe('schedule', () => {
     assert.equal(await b.shouldRun(key), false);
     assert.equal(await b.shouldRun(key.replace('T03', 'T04')), true);
     await assert.rejects(a.shouldRun('no time'), { code: 'FUNK_INVALID_ARGUMENT' });
-  });
-});
-
-describe('cron expressions', () => {
-  const next = (text: string, after = '2030-01-01T00:00:00Z'): string | undefined =>
-    new CronExpression(text).nextRun(new Date(after))?.toISOString().slice(0, 19);
-
-  it('give the times of cron, in UTC', () => {
-    assert.equal(next('* * * * *'), '2030-01-01T00:01:00');
-    assert.equal(next('0 3 * * *'), '2030-01-01T03:00:00');
-    assert.equal(next('*/20 9-17/4 * * mon-fri', '2030-01-04T17:40:00Z'), '2030-01-07T09:00:00');
-    assert.equal(next('30 5 10 * * *'), '2030-01-01T10:05:30');
-    assert.equal(next('0 0 29 2 *'), '2032-02-29T00:00:00');
-    assert.equal(next('0 0 31 4 *'), undefined);
-    assert.equal(next('0 0 13 * fri', '2030-01-05T00:00:00Z'), '2030-01-11T00:00:00');
-    assert.equal(next('0 0 * * 7'), '2030-01-06T00:00:00');
-    assert.equal(next('5/20 1,2 * JAN *', '2030-01-01T01:45:00Z'), '2030-01-01T02:05:00');
-  });
-
-  it('name the field that is wrong', () => {
-    for (const [text, message] of [
-      ['60 * * * *', /"60" is no minute/],
-      ['* * * * mon-blue', /"mon-blue" is no weekday/],
-      ['*/0 * * * *', /"\*\/0" is no minute/],
-      ['* * 0 * *', /day of the month/],
-      ['* * * *', /4 fields/],
-      ['5-1 * * * *', /"5-1"/],
-      ['1-2-3 * * * *', /"1-2-3"/],
-      ['1, * * * *', /minute/],
-    ] as const)
-      assert.throws(() => new CronExpression(text), { code: 'FUNK_INVALID_ARGUMENT', message });
   });
 });
 

@@ -167,7 +167,10 @@ describe('barrier and health', () => {
   it('opens for all when enough have come, and only then', async () => {
     await using world = new FakeWorld();
     const processes = [world.start(), world.start(), world.start()];
-    await assert.rejects(processes[0]?.shared.barrier('b', 3, { timeoutMs: 0 }) as Promise<void>, /1 of 3 were there/);
+    await assert.rejects(
+      processes[0]?.shared.barrier('b', 3, { timeoutMs: 0 }) as Promise<void>,
+      /1 of 3 participants arrived/,
+    );
     let through = 0;
     const come = (at: number): Promise<void> | undefined =>
       processes[at]?.shared.barrier('b', 3).then(() => {
@@ -192,7 +195,7 @@ describe('barrier and health', () => {
     await world.pass(20_000);
     connection.mend();
     await world.pass(20_000);
-    assert.deepEqual(states, ['healthy ', 'unhealthy no answer: cut off by the test', 'healthy ']);
+    assert.deepEqual(states, ['healthy ', 'unhealthy no response: cut off by the test', 'healthy ']);
     await shared.close();
     await watching;
     await assert.rejects(shared.lock('a'), { code: 'FUNK_COORDINATION_CLOSED' });

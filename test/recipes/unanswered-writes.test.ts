@@ -36,7 +36,7 @@ describe('a write without an answer, under a lease that goes on,', () => {
     const locking = Promise.allSettled([shared.lock('a')]);
     await world.pass(4 * TTL_MS);
     assert.equal((await locking)[0].status, 'fulfilled');
-    assert.match(other.signal.reason.message, /no answer/);
+    assert.match(other.signal.reason.message, /no response/);
   });
 
   it('leaves no key behind when its repetition is refused', async () => {

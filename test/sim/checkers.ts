@@ -3,6 +3,7 @@ import type { NodeEvent } from '../../src/model/node-event.ts';
 import { CommittedLog } from './checkers/committed-log.ts';
 import { DurablePromises } from './checkers/durable-promises.ts';
 import { ElectionSafety } from './checkers/election-safety.ts';
+import { KeptVotes } from './checkers/kept-votes.ts';
 import { LeaderLeases } from './checkers/leader-leases.ts';
 import { LamportTimes } from './checkers/lamport-times.ts';
 import { MapHistory } from './checkers/map-history.ts';
@@ -27,5 +28,6 @@ export function makeCheckers(): readonly Checker[] {
     new MapHistory(),
     new ReleasedFirst(),
     new LamportTimes(),
+    new KeptVotes(),
   ];
 }

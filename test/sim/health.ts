@@ -1,6 +1,5 @@
 /** What a healed cluster looks like from outside (SH-7, I-27): the first thing that is still missing, in words. */
 import type { MemberId } from '../../src/model/ids.ts';
-import { memberId } from '../../src/model/ids.ts';
 import type { Configuration } from '../../src/model/log.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { decodeConfiguration } from '../../src/wire/raft/entry.ts';
@@ -58,7 +57,8 @@ export function missingVoters(simulation: Simulation): string | undefined {
   if (absent !== undefined) return `the voter ${absent} does not run`;
   const reachable = Math.min(simulation.options.votersWanted, running.length);
   const wanted = reachable % 2 === 1 ? reachable : reachable - 1;
-  if (voters.length < wanted || voters.length % 2 === 0) return `${voters.length} voters of ${wanted}`;
+  if (voters.length < wanted || (voters.length % 2 === 0 && voters.length > simulation.options.votersMin))
+    return `${voters.length} voters of ${wanted}`;
   // An entry that only the leader has written may be lost with it.
   const behind = running.find((machine) => simulation.view(machine)?.configuration.voters.length !== voters.length);
   return behind === undefined ? undefined : `${behind.nodeId} has not heard of all voters`;
@@ -76,11 +76,6 @@ export function votersOf(image: LogImage): readonly MemberId[] {
 export function configurationOf({ entries, snapshot }: LogImage): Configuration | undefined {
   const config = entries.findLast(({ kind }) => kind === 'config');
   return config === undefined ? snapshot?.meta.configuration : decodeConfiguration(config.data);
-}
-
-/** Its disk says that it has a vote: whoever starts it alone may take it for one that can stand alone. */
-export function claimsVote(machine: Machine): boolean {
-  return votersOnDisk(machine).includes(memberId(machine.nodeId, machine.directory.durable.dataId));
 }
 
 /** One line per machine, for reports. */

@@ -9,6 +9,7 @@ import type * as EtcdStories from './etcd-stories.ts';
 import type * as Stories from './lease-stories.ts';
 import type * as QuietStories from './quiet-stories.ts';
 import type * as Scenarios from './scenarios.ts';
+import type * as StopStories from './stop-stories.ts';
 import type * as NodeSwarm from './swarm.ts';
 
 export interface Catch {
@@ -34,7 +35,8 @@ export async function trialOf(bug: PlantedBug): Promise<Trial> {
     const { LEASE_STORIES } = await planted<typeof Stories>(folder, 'test/sim/lease-stories.js');
     const { ETCD_STORIES } = await planted<typeof EtcdStories>(folder, 'test/sim/etcd-stories.js');
     const { QUIET_STORIES } = await planted<typeof QuietStories>(folder, 'test/sim/quiet-stories.js');
-    const story = [...LEASE_STORIES, ...ETCD_STORIES, ...QUIET_STORIES].find(({ name }) =>
+    const { STOP_STORIES } = await planted<typeof StopStories>(folder, 'test/sim/stop-stories.js');
+    const story = [...STOP_STORIES, ...LEASE_STORIES, ...ETCD_STORIES, ...QUIET_STORIES].find(({ name }) =>
       name.startsWith(bug.play ?? '?'),
     );
     return (seed) => messageOf(() => playScenario(present(story, `the story ${bug.play}`), seed));

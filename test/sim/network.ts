@@ -36,6 +36,8 @@ export class Network {
     readonly to: Endpoint;
     readonly bytes: Uint8Array;
   }[] = [];
+  /** Machines whose links to other nodes lose every frame that is larger than a packet. */
+  readonly narrowed: Set<number> = new Set();
   options: NetworkOptions;
   datagrams = 0;
   datagramsLost = 0;
@@ -77,6 +79,7 @@ export class Network {
 
   heal(): void {
     this.#cuts.clear();
+    this.narrowed.clear();
   }
 
   get isWhole(): boolean {

@@ -67,6 +67,8 @@ export interface SimulationOptions {
   readonly nonVoters: number;
   readonly shards: number;
   readonly votersWanted: number;
+  /** `--min-voters` of all machines; 0 for an undeclared cluster. */
+  readonly votersMin: number;
   /** `--leader-priority` of each machine, in their order; 0 for the rest. */
   readonly priorities: readonly number[];
   /** `--initial-cluster` of all machines, in place of a search. */
@@ -123,6 +125,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     nonVoters: 0,
     shards: 48,
     votersWanted: 5,
+    votersMin: 0,
     priorities: [],
     leaseMs: 900,
     restartGraceMs: 0,
@@ -176,7 +179,7 @@ export function drawOptions(seed: number): SimulationOptions {
   if (wishes.isHit(0.25)) faults.push('configure');
   const restartGraceMs = wishes.isHit(0.2) ? wishes.between(500, 4_000) : 0;
   const isLan = chance.isHit(0.6);
-  return quietOptions(seed, {
+  const options = quietOptions(seed, {
     voters: votersOf(seed, 1 + chance.below(7)),
     nonVoters: chance.isHit(0.5) ? chance.below(4) : 0,
     votersWanted: chance.pick([1, 3, 5, 5, 5, 7]) ?? 5,
@@ -203,6 +206,8 @@ export function drawOptions(seed: number): SimulationOptions {
     snapshots: chance.isHit(0.4) ? { entries: 3 + chance.below(20), trailing: chance.below(8) } : undefined,
     turnDelayMs: chance.isHit(0.8) ? 0.3 : chance.between(0.3, 15),
   });
+  const isDeclared = !hasEtcd && new Chance(seed, 'declared size').isHit(0.4);
+  return { ...options, votersMin: isDeclared ? Math.min(3, options.voters, options.votersWanted) : 0 };
 }
 
 /** Every 25th seed has a single voter, so that no hundred of them has too few (strata.test.ts). */

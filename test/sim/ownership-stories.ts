@@ -2,7 +2,8 @@
 import type { ShardId } from '../../src/model/ids.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
 import type { ShardResize } from '../../src/model/shard-plan.ts';
-import { claimsVote, missingVoters } from './health.ts';
+import { nodeIdOf } from '../../src/model/ids.ts';
+import { missingVoters, votersOnDisk } from './health.ts';
 import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
@@ -107,7 +108,8 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
         left = outcome?.kind ?? 'not at all';
       });
       const took = mustBecome(simulation, 'leaving', () => (left === 'done' ? undefined : left), 10_000);
-      if (claimsVote(leader)) throw new Violation('it has taken its vote with it');
+      if (votersOnDisk(leader).map(nodeIdOf).includes(leader.nodeId))
+        throw new Violation('it has taken its vote with it');
       whole(simulation, 'the other one alone', 10_000);
       return took;
     },

@@ -8,8 +8,8 @@ import type { RunReport } from './swarm.ts';
 /** Few, so that all workers end at about the same time. */
 const SEEDS_AT_A_TIME = 4;
 
-/** A simulation creates many short-lived objects: a larger young generation saves garbage collections. */
-const WORKER_FLAGS: string[] = ['--enable-source-maps', '--max-semi-space-size=64'];
+/** No `--max-semi-space-size`: see testing.md 10. */
+const WORKER_FLAGS: string[] = ['--enable-source-maps'];
 
 export interface SeedSettings {
   readonly longer: number;

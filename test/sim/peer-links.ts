@@ -19,6 +19,8 @@ const RETRY_MS = 200;
 const GHOST_MS = 8_000;
 /** Share of broken links whose last frames are still delivered, late. */
 const GHOSTS = 0.2;
+/** What passes a narrowed link. */
+const PACKET_BYTES = 1_300;
 
 interface Link {
   readonly peer: MemberId;
@@ -112,6 +114,9 @@ export class SimulatedPeerLinks {
       return;
     }
     link.remote = target;
+    // The worst case: heartbeats behind the lost frame still arrive, as they do when each new link carries one.
+    const { narrowed } = this.#network;
+    if (frame.length > PACKET_BYTES && (narrowed.has(target.machine) || narrowed.has(this.#process.machine))) return;
     target.receive({ kind: 'peerFrame', bytes: frame }, () => this.#onHeard(link, target));
   }
 

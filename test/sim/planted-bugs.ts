@@ -5,6 +5,7 @@ import { ETCD_BUGS } from './planted-etcd-bugs.ts';
 import { GOSSIP_BUGS } from './planted-gossip-bugs.ts';
 import { KV_BUGS } from './planted-kv-bugs.ts';
 import { QUIET_BUGS } from './planted-quiet-bugs.ts';
+import { STOP_BUGS } from './planted-stop-bugs.ts';
 import type { Change } from './planting.ts';
 
 export interface PlantedBug extends Change {
@@ -43,7 +44,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     rule: 'const commit = Math.min(message.commit, end);',
     broken:
       'const commit = Math.min(message.commit, end); if (end < state.log.lastIndex) truncateFrom(state, end + 1);',
-    foundBy: /I-4|I-13|I-14|I-5|I-27|durable here|what waits for a write/,
+    foundBy: /I-4|I-13|I-14|I-5|I-27|durable on this node|what waits for a write/,
     seeds: 500,
   },
   {
@@ -426,4 +427,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...DISK_BUGS,
   ...GOSSIP_BUGS,
   ...QUIET_BUGS,
+  ...STOP_BUGS,
 ];

@@ -418,6 +418,8 @@ export class SimulatedProcess {
       case 'notify':
         this.#host.onEvent(this, effect.event);
         return;
+      case 'failure':
+        throw effect.error;
       case 'stop':
         this.#host.onStop(this, effect.reason, effect.exitCode);
         return;

@@ -95,6 +95,33 @@ export const QUIET_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'I-36: a leader whose links lose large frames is replaced once, and large writes succeed again',
+    options: { voters: 3 },
+    play: (simulation) => {
+      form(simulation);
+      const old = leaderOf(simulation);
+      const mutation = { kind: 'put', key: utf8('k'), value: new Uint8Array(3_000), prevKv: false } as const;
+      const answers: string[] = [];
+      const put = (): void =>
+        leaderOf(simulation).process?.askKv({ kind: 'mutate', mutation, session: undefined }, ({ kind }) =>
+          answers.push(kind),
+        );
+      simulation.network.narrowed.add(old.number);
+      put();
+      const stays = (): string | undefined => ([old, undefined].includes(simulation.leader()) ? 'no other' : undefined);
+      const took = mustBecome(simulation, 'I-36: a leader that cannot commit is replaced', stays, 5_000);
+      simulation.run(1_000);
+      const term = termOf(simulation, leaderOf(simulation));
+      put();
+      simulation.run(15_000);
+      if (!answers.includes('reply')) throw new Violation(`I-36: large writes ended as ${answers.join(', ')}`);
+      if (termOf(simulation, leaderOf(simulation)) !== term) throw new Violation('I-36: there were further elections');
+      simulation.network.heal();
+      whole(simulation, 'all again', 20_000);
+      return took;
+    },
+  },
+  {
     name: 'SH-10: whom gossip alone calls failed keeps its shards, its vote and its leader',
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {

@@ -83,7 +83,7 @@ export function split(simulation: Simulation, group: readonly Machine[]): void {
       if (group.includes(a) !== group.includes(b)) simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
 }
 
-function leaveTogether(simulation: Simulation, machines: readonly Machine[]): number {
+export function leaveTogether(simulation: Simulation, machines: readonly Machine[]): number {
   const start = simulation.now;
   let left = machines.length;
   for (const machine of machines)
@@ -345,7 +345,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'all of 3 leave one after the other, and no disk but that of the last claims a vote',
+    name: 'all of 3 leave one after the other, and only the disk of the last says that it can run alone',
     options: {
       voters: 3,
       network: { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0.05, duplication: 0, lateness: 0, replay: 0 },
@@ -360,7 +360,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const claims = order.map((machine) => votersOnDisk(machine).map(nodeIdOf));
       const last = order.at(-1) as Machine;
       for (const [i, voters] of claims.entries())
-        if (voters.includes((order[i] as Machine).nodeId) !== (order[i] === last))
+        if ((voters.join() === (order[i] as Machine).nodeId) !== (order[i] === last))
           throw new Violation(
             `they left as ${order.map(({ nodeId }) => nodeId)}, and their disks say ${claims.join(' | ')}`,
           );

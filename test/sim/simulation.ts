@@ -68,6 +68,8 @@ export interface Machine {
   ownLeaseMs: number;
   /** The highest feature of the log that the version of its next start reads (model/features.ts). */
   reads: number;
+  /** `--min-voters` of its next start; 0 for none. */
+  votersMin: number;
   /** `--deployment` of its next start. */
   deployment: string | undefined;
 }
@@ -158,6 +160,7 @@ export class Simulation implements ProcessHost {
       slowness: 0,
       ownLeaseMs: this.options.leaseMs,
       reads: LAST_FEATURE,
+      votersMin: this.options.votersMin,
       deployment: undefined,
       directory: new Kept({
         nodeId,
@@ -372,6 +375,7 @@ export class Simulation implements ProcessHost {
       creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, founders: founders ?? [] },
       isAutoJoin: true,
       votersWanted: this.options.votersWanted,
+      votersMin: machine.votersMin || undefined,
       leaderPriority: this.options.priorities[machine.number] ?? 0,
       ownsShards: machine.kind !== 'non-member',
       isDirectoryLocked: machine.kind === 'voter',

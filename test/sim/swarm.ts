@@ -1,10 +1,11 @@
 /**
- * One seed from beginning to end: form a cluster, inject faults, heal; then stop all nodes in order one after the other, start the last alone, start
- * all again. Safety is checked after every turn, what must become true is given a bounded time.
+ * One seed from beginning to end: form a cluster, inject faults, heal; then stop all nodes gracefully one after the other, start as few as must
+ * suffice, start all again. Safety is checked after every turn, what must become true is given a bounded time.
  */
+import { nodeIdOf } from '../../src/model/ids.ts';
 import { leftOver } from './at-rest.ts';
 import { type ClientFigures, Clients } from './clients.ts';
-import { claimsVote, missing, missingVoters, standings } from './health.ts';
+import { missing, missingVoters, standings, votersOnDisk } from './health.ts';
 import { type LogClientFigures, LogClients, NO_LOG_CLIENTS } from './log-clients.ts';
 import { type FaultDone, Nemesis } from './nemesis.ts';
 import { drawOptions, type PlannedFault, type SimulationOptions } from './options.ts';
@@ -176,7 +177,7 @@ function stillAway(simulation: Simulation): string | undefined {
   return away === undefined ? undefined : `${away.nodeId} is away`;
 }
 
-/** Stops all nodes one after the other, starts the last one alone, then the others: all voters vote again. */
+/** Stops all nodes one after the other. An undeclared cluster then runs on the last one alone, a declared one on any majority of its voters. */
 export function stopAndStart(simulation: Simulation): void {
   const clusterId = simulation.running()[0]?.process?.cluster.clusterId;
   const order = simulation.chance.shuffled(simulation.running());
@@ -184,12 +185,22 @@ export function stopAndStart(simulation: Simulation): void {
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
   for (const machine of sorted) leaveInOrder(simulation, machine);
   const last = sorted.at(-1) as Machine;
-  const claimant = sorted.find((machine) => machine !== last && claimsVote(machine));
-  if (claimant !== undefined)
-    throw new Violation(`${claimant.nodeId} left before ${last.nodeId}, and its disk still claims a vote`);
+  const voters = votersOnDisk(last).map(nodeIdOf);
+  const rival = sorted.find(
+    (machine) => machine !== last && votersOnDisk(machine).map(nodeIdOf).join() === machine.nodeId,
+  );
+  if (rival !== undefined && voters.join() !== rival.nodeId)
+    throw new Violation(`${rival.nodeId} left before ${last.nodeId}, and its disk says that it is the only voter`);
   simulation.run(1_000);
-  simulation.start(last);
-  mustBecome(simulation, `${last.nodeId} alone`, () => missing(simulation), ALONE_MS);
+  const declared = simulation.chance.shuffled(sorted.filter(({ nodeId }) => voters.includes(nodeId)));
+  const first = simulation.options.votersMin > 1 ? declared.slice(0, Math.floor(voters.length / 2) + 1) : [last];
+  for (const machine of first) simulation.start(machine);
+  mustBecome(
+    simulation,
+    `${first.map(({ nodeId }) => nodeId).join(' and ')} alone`,
+    () => missing(simulation),
+    ALONE_MS,
+  );
   for (const machine of sorted) if (machine.process === undefined) simulation.start(machine);
   mustBecome(simulation, 'all again', () => missing(simulation), AGAIN_MS);
   const now = simulation.running()[0]?.process?.cluster.clusterId;

@@ -57,7 +57,7 @@ describe('a cluster of two versions', () => {
       mustBecome(simulation, 'failing', () => (statusOf() === 'failed' ? undefined : statusOf()), 20_000);
       assert.match(
         refusalOf(put(simulation, first)),
-        new RegExp(`: ${follower.nodeId} ran an older one and is down: `),
+        new RegExp(`: ${follower.nodeId} ran an older version and is down: `),
       );
       upgrade(simulation, follower);
       assert.equal(put(simulation, first).kind, 'done');

@@ -7,14 +7,14 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, write
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { buildPackage } from './build-package.mjs';
 import { buildPage } from './build-page.mjs';
-import { bundlePrograms } from './bundle-programs.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const dist = join(root, 'dist');
 /** Its time is that at which the last successful build began. */
 const marker = join(dist, '.built');
-const SOURCES = ['src', 'cmd', 'test', 'examples', 'bench', 'tsconfig.json', 'package-lock.json'];
+const SOURCES = ['src', 'cmd', 'test', 'examples', 'bench', 'tsconfig.json', 'package.json', 'package-lock.json'];
 
 /** Nothing was written, added or deleted since the last build: a folder has the time of its last added or deleted entry. */
 function isBuilt() {
@@ -61,7 +61,7 @@ async function build(tsc) {
   removeOrphans();
   if (await buildPage(root)) process.exitCode = compile(tsc, 'src/console/page');
   if (process.exitCode !== 0) return;
-  await bundlePrograms(root);
+  await buildPackage(root);
   writeFileSync(marker, '');
   utimesSync(marker, began, began);
 }

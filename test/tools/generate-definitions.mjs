@@ -1,22 +1,52 @@
-/** Writes the contracts that the management port serves as an object: to read the files of `proto/` takes ten times as long. */
+/** Writes the protobuf definitions as modules: reading the files of `proto/` takes ten times as long, and an application's bundle does not have them. */
 import { readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { createRequire } from 'node:module';
+import { join, resolve } from 'node:path';
+import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import protobuf from 'protobufjs';
 
+/** What the management port serves. Reflection lists the services in this order. */
+const MANAGEMENT_FILES = [
+  'clusterfunk/management.proto',
+  'clusterfunk/cluster.proto',
+  'clusterfunk/shard.proto',
+  'funk/v1/node.proto',
+  'funk/v1/kv.proto',
+  'funk/v1/security.proto',
+  'funk/v1/operations.proto',
+];
 const FOLDERS = ['clusterfunk', 'funk/v1'];
 
-export function writeDefinitions(protoFolder, file) {
+export function writeDefinitions(protoFolder, outDir) {
+  const definitions = (name, files) => {
+    const root = new protobuf.Root();
+    root.resolvePath = (_origin, file) => resolve(protoFolder, file);
+    root.loadSync(files);
+    const json = JSON.stringify(root.toJSON(), undefined, 1);
+    return `/** As \`Root.fromJSON\` of protobufjs reads it. */\nexport const ${name}: object = ${json};`;
+  };
+  const write = (file, ...statements) =>
+    writeFileSync(join(outDir, file), `${['// Made from proto/ by `npm run gen`.', ...statements].join('\n\n')}\n`);
   const files = FOLDERS.flatMap((folder) => readdirSync(join(protoFolder, folder)).map((name) => `${folder}/${name}`));
-  const root = new protobuf.Root();
-  root.resolvePath = (_origin, name) => (name === protoPath ? name : join(protoFolder, name));
-  root.loadSync([...files.sort(), protoPath]);
-  const lines = [
-    '// Made from proto/ by `npm run gen`.',
-    '',
-    '/** As `Root.fromJSON` of protobufjs reads it. */',
-    `export const DEFINITIONS: object = ${JSON.stringify(root.toJSON(), undefined, 1)};`,
-    '',
-  ];
-  writeFileSync(file, lines.join('\n'));
+  const reflection = createRequire(import.meta.url).resolve(
+    '@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto',
+  );
+  write('definitions.ts', definitions('DEFINITIONS', [...files.sort(), protoPath]));
+  write('etcd-definitions.ts', definitions('ETCD_DEFINITIONS', ['etcd/rpc.proto', 'etcd/auth.proto']));
+  write(
+    'reflection-definitions.ts',
+    definitions('REFLECTION_DEFINITIONS', [reflection]),
+    `/** The FileDescriptorProto of each package of the management port, in base64. */\nexport const FILE_DESCRIPTORS: readonly string[] = ${JSON.stringify(fileDescriptors(protoFolder), undefined, 1)};`,
+  );
+}
+
+/** They have the field names of the files. */
+function fileDescriptors(protoFolder) {
+  const loaded = {
+    ...loadSync(MANAGEMENT_FILES, { keepCase: true, includeDirs: [protoFolder] }),
+    ...loadSync(protoPath, { keepCase: true }),
+  };
+  const descriptors = Object.values(loaded).flatMap(({ fileDescriptorProtos }) => fileDescriptorProtos ?? []);
+  return [...new Set(descriptors.map((bytes) => bytes.toString('base64')))];
 }

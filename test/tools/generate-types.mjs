@@ -50,4 +50,4 @@ for (const entry of readdirSync(outDir, { recursive: true, withFileTypes: true }
 }
 
 writeEtcdMessages(join(root, 'proto'), join(outDir, 'etcd-messages.ts'));
-writeDefinitions(join(root, 'proto'), join(outDir, 'definitions.ts'));
+writeDefinitions(join(root, 'proto'), outDir);

@@ -1,8 +1,10 @@
 /** The tracked files of this repository and where each belongs. */
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
+
+const IGNORED = /^(?:\.git|node_modules|dist|coverage|.*\.tgz)$/;
 
 /** The checkout, found from the built file as well as from the source. */
 export const ROOT: string = checkoutRoot(dirname(fileURLToPath(import.meta.url)));
@@ -15,12 +17,24 @@ export interface SourceFile {
 
 /** What git tracks, and what it would track if it were added. */
 export function trackedPaths(): string[] {
+  const hasGit = existsSync(join(ROOT, '.git')) && spawnSync('git', ['--version']).error === undefined;
+  return (hasGit ? listWithGit() : listWithoutGit('')).sort();
+}
+
+/** For an unpacked archive, or a machine without git. It leaves out what `.gitignore` names. */
+function listWithoutGit(folder: string): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true })
+    .filter(({ name }) => !IGNORED.test(name))
+    .flatMap((entry) => (entry.isDirectory() ? listWithoutGit(`${folder}${entry.name}/`) : [folder + entry.name]));
+}
+
+function listWithGit(): string[] {
   const listed = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: ROOT,
     encoding: 'utf8',
     maxBuffer: 64 << 20,
   });
-  return [...new Set(listed.split('\0'))].filter((path) => path !== '' && existsSync(join(ROOT, path))).sort();
+  return [...new Set(listed.split('\0'))].filter((path) => path !== '' && existsSync(join(ROOT, path)));
 }
 
 export function readTracked(path: string): SourceFile {

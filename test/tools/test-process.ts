@@ -36,7 +36,9 @@ async function prepare(file: string): Promise<void> {
     writeSync(process.stdout.fd, `processor_ms ${Math.round((user + system) / 1_000) + childrenMs()}\n`);
   });
   if (SELECTION === 'all' || SELECTION === 'long') {
-    const name = relative(ROOT, file).replace(/^dist\/(.*)\.js$/, '$1.ts');
+    const name = relative(ROOT, file)
+      .replaceAll('\\', '/')
+      .replace(/^dist\/(.*)\.js$/, '$1.ts');
     if (testFile(name, readFileSync(join(ROOT, name), 'utf8')).part === 'proofs')
       setPriority(Math.max(NICE, getPriority()));
   }

@@ -89,6 +89,8 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
     id: fc.nat(),
     ask: fc.constantFrom(
       'retire' as const,
+      'stopping' as const,
+      'endDrain' as const,
       'describe' as const,
       'hasAbandoned' as const,
       'claim' as const,
@@ -100,6 +102,7 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
     id: fc.nat(),
     answer: fc.oneof(
       fc.constant({ kind: 'done' as const }),
+      fc.constant({ kind: 'voteKept' as const }),
       record({ kind: fc.constant('refused' as const), reason: fc.string({ maxLength: 100 }), leader: maybe(node) }),
       record({
         kind: fc.constant('description' as const),

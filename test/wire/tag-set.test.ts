@@ -102,7 +102,7 @@ describe('Tags that outgrow the meta', () => {
     );
     assert.match(
       checkTags(new Map([['meta.serviceName', 'x'.repeat(600)]]), LIMIT) ?? '',
-      /^tag meta\.serviceName does not fit/,
+      /required tag meta\.serviceName does not fit/,
     );
     assert.match(checkTags(new Map([[TAG_SET, 'x']]), LIMIT) ?? '', /is set by the node itself/);
   });
@@ -131,10 +131,10 @@ describe('A set of tags', () => {
     assert.deepEqual(verifyTagSet(set, digest, carried), decodeTags(set));
     const other = set.slice();
     other[other.length - 1] = 0x77;
-    assert.equal(verifyTagSet(other, digest, carried), 'it has another hash');
+    assert.equal(verifyTagSet(other, digest, carried), 'its hash does not match');
     assert.match(String(verifyTagSet(set.slice(1), digest, carried)), /^it has \d+ bytes, not/);
     const lie = new Map([...carried, ['fn.role', 'non-voter']]);
-    assert.equal(verifyTagSet(set, digest, lie), 'gossip says otherwise of tag fn.role');
+    assert.equal(verifyTagSet(set, digest, lie), 'tag fn.role differs from its value in gossip');
     const nested = encodeTags(new Map([...tags, [TAG_SET, 'x']]));
     assert.match(String(verifyTagSet(nested, digestOf(nested), new Map())), /holds fn\.tags itself/);
   });

@@ -1,6 +1,6 @@
 /** `funkctl audit`: the newest requests that a node has allowed or refused. */
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printTable } from '../output.ts';
 
@@ -8,7 +8,7 @@ export async function showAudit(limit: number | undefined, options: GlobalOption
   const entries = await withNode(options, (client) => client.audit(limit));
   if (options.json) return printJson({ entries });
   const rows = entries.map(({ ageMs, address, user, nodeId, method, outcome, logIndex }) => [
-    `${durationText(ageMs)} ago`,
+    `${formatDuration(ageMs)} ago`,
     printable(nodeId === '' ? user || '-' : `node ${nodeId}`),
     printable(address),
     printable(method),

@@ -2,7 +2,7 @@
 import { type BackupFile, storeBackup } from '../../../src/offline.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const NO_LEADER =
   'this node had no leader, so the backup may lack the latest changes, and a restore would lose them. ' +
@@ -11,7 +11,7 @@ const NO_LEADER =
 export async function takeBackup(file: string, options: GlobalOptions): Promise<void> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   const backup = await withNode(options, (client) => storeBackup(file, client.backup({ signal })));
-  if (backup.ledBy === '') process.stderr.write(`Warning: ${NO_LEADER}\n`);
+  if (backup.ledBy === '') printNotice(`Warning: ${NO_LEADER}`);
   if (options.json) return printJson(factsOf(backup, file));
   const { index, term } = backup.meta.lastLog;
   const size = `${backup.image.length} bytes of state`;

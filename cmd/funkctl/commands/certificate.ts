@@ -1,10 +1,10 @@
 /** `funkctl certificate`: the credential of the user as files that other programs take, by the names that cert-manager gives them. */
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { endOf } from '../../../src/client/login.ts';
+import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
@@ -19,23 +19,21 @@ export async function writeCertificate(folder: string, options: GlobalOptions): 
     ({ domain }) => domain !== undefined && domain === shown?.domain,
   );
   if (credential === undefined)
-    throw new ExitError(EXIT_REFUSED, 'this cluster is not secured by certificates of its own');
+    throw new ExitError(
+      EXIT_REFUSED,
+      'this cluster does not use the built-in CA, so there is no certificate to export',
+    );
   const { certificate, key, authorities } = credential;
   const files = { 'ca.crt': authorities.join(''), 'tls.crt': certificate, 'tls.key': key };
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    for (const [name, text] of Object.entries(files)) replace(join(folder, name), text);
+    makeDirectoryDurablySync(folder);
+    for (const [name, text] of Object.entries(files)) writeDurablySync(join(folder, name), text);
   } catch (error) {
-    throw new ExitError(EXIT_REFUSED, `nothing can be written there: ${String(error)}`, { cause: error });
+    throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${String(error)}`, { cause: error });
   }
   const endsInMs = endOf(credential).endsAt - Date.now();
   if (options.json) return printJson({ folder, files: Object.keys(files), endsInMs });
-  printLine(`${Object.keys(files).join(', ')} are in ${folder}. The certificate ends in ${durationText(endsInMs)}.`);
-}
-
-function replace(path: string, text: string): void {
-  const draft = `${path}.tmp`;
-  rmSync(draft, { force: true });
-  writeFileSync(draft, text, { mode: 0o600, flag: 'wx' });
-  renameSync(draft, path);
+  printLine(
+    `Wrote ${Object.keys(files).join(', ')} to ${folder}. The certificate expires in ${formatDuration(endsInMs)}.`,
+  );
 }

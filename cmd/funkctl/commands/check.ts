@@ -14,7 +14,7 @@ import {
 import { withNode } from '../connection.ts';
 import { ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printJson, printLine } from '../output.ts';
 
 export type CheckFormat = 'text' | 'json' | 'prometheus';
 
@@ -38,8 +38,7 @@ export async function checkCluster(thresholds: Thresholds, format: CheckFormat, 
   ]);
   const grade = worstOf(findings);
   if (format === 'json') printJson({ grade, findings });
-  else if (format === 'prometheus') printLine(prometheusText(grade, findings));
-  else printLine(plainText(grade, findings));
+  else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, findings)) printLine(line);
   if (grade !== 'ok') throw new ExitError(GRADES.indexOf(grade), '');
 }
 
@@ -78,28 +77,29 @@ async function readNode(
 }
 
 /** One line for the overview of a monitoring, with numbers after the bar, and a line for each finding. */
-function plainText(grade: Grade, findings: readonly Finding[]): string {
+export function plainLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
   const bad = findings.filter((finding) => finding.grade !== 'ok');
-  const summary = bad.length === 0 ? 'all is well' : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');
+  // The performance data `voters` is the number of voters that can fail, so the summary always explains it.
+  const voters = findings.find(({ name }) => name === 'voters');
+  const healthy = voters === undefined ? 'all is well' : `all is well; ${voters.text}`;
+  const summary = bad.length === 0 ? healthy : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');
   const numbers = findings.flatMap(({ name, value }) => (value === undefined ? [] : [`${name}=${value}`]));
   const lines = findings.map((finding) => `${finding.grade.toUpperCase().padEnd(8)} ${finding.name}: ${finding.text}`);
   const data = numbers.length === 0 ? '' : ` | ${numbers.join(' ')}`;
-  return printableLines([`FUNKNODE ${grade.toUpperCase()} - ${summary}${data}`, ...lines]);
+  // Monitoring systems read what follows a bar as numbers, so a bar in a member's name must not start them.
+  const escapeBars = (text: string): string => text.replaceAll('|', '\\x7c');
+  return [`FUNKNODE ${grade.toUpperCase()} - ${escapeBars(summary)}${data}`, ...lines.map(escapeBars)];
 }
 
-function prometheusText(grade: Grade, findings: readonly Finding[]): string {
+function prometheusLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
   const all = [{ name: 'all', grade }, ...findings];
   const values = findings.flatMap(({ name, value }) => (value === undefined ? [] : [{ name, value }]));
   return [
-    '# HELP funknode_check 0 well, 1 warning, 2 critical, 3 unknown.',
+    '# HELP funknode_check Result of the check: 0 OK, 1 warning, 2 critical, 3 unknown.',
     '# TYPE funknode_check gauge',
     ...all.map((finding) => `funknode_check{check="${finding.name}"} ${GRADES.indexOf(finding.grade)}`),
-    '# HELP funknode_check_value What the check is about: a count, or milliseconds.',
+    '# HELP funknode_check_value The value that the check measured: a count, or milliseconds.',
     '# TYPE funknode_check_value gauge',
     ...values.map(({ name, value }) => `funknode_check_value{check="${name}"} ${value}`),
-  ].join('\n');
-}
-
-function printableLines(lines: readonly string[]): string {
-  return lines.map(printable).join('\n');
+  ];
 }

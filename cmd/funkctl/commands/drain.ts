@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const LOOK_MS = 250;
 
@@ -44,7 +44,7 @@ async function printProgress(client: ManagementClient, node: string, over: Abort
       () => null,
     );
     const count = map?.owners.find((owner) => owner.nodeId === node)?.shardCount ?? 0;
-    if (count !== printed && !over.aborted) process.stderr.write(`${printable(node)}: ${count} shards left\n`);
+    if (count !== printed && !over.aborted) printNotice(`${printable(node)}: ${count} shards left`);
     printed = count;
   }
 }

@@ -9,16 +9,16 @@ const KINDS: readonly string[] = ['member', 'leader', 'map', 'command', 'refusal
 
 export async function showEvents(question: EventQuestion, options: GlobalOptions): Promise<void> {
   const strange = question.kinds?.find((kind) => !KINDS.includes(kind));
-  if (strange !== undefined) throw new ExitError(EXIT_USAGE, `--kind ${strange}: give one of ${KINDS.join(', ')}`);
+  if (strange !== undefined) throw new ExitError(EXIT_USAGE, `--kind ${strange}: expected one of ${KINDS.join(', ')}`);
   const answer = await withNode(options, (client) => client.operations.events(question));
   if (options.json) return printJson(answer);
-  if (answer.events.length === 0) return printLine(`Node ${printable(answer.nodeId)} has seen nothing happen`);
+  if (answer.events.length === 0) return printLine(`Node ${printable(answer.nodeId)} has no matching events`);
   const rows = answer.events.map(({ atMs, kind, text, by }) => [
     timeText(new Date(atMs)),
     printable(kind),
     printable(by === '' ? text : `${text} (by ${by})`),
   ]);
-  printTable([['TIME', 'KIND', `AS ${printable(answer.nodeId)} HAS SEEN IT`], ...rows]);
+  printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(answer.nodeId)})`], ...rows]);
 }
 
 /** Local time, as in the text log of a node: `2026-03-01 14:05:09`. */

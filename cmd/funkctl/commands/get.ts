@@ -1,12 +1,11 @@
 /** `funkctl get member`: the members as Easegress lists its own. */
 import type { ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
-import { colors } from '../colors.ts';
 import { withNode } from '../connection.ts';
-import { largestUnit } from '../durations.ts';
+import { formatShortDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printTable } from '../output.ts';
+import { type Cell, printable, printJson, printTable } from '../output.ts';
 
 const MEMBER_NAMES: readonly string[] = ['member', 'members', 'mem', 'm'];
 
@@ -14,13 +13,16 @@ export async function getResource(kind: string, name: string | undefined, option
   if (!MEMBER_NAMES.includes(kind))
     throw new ExitError(
       EXIT_USAGE,
-      `get ${printable(kind)}: it gets members only; keys and values are read by "funkctl kv get KEY"`,
+      `get ${printable(kind)}: only "get member" is supported; to read a key, use "funkctl kv get KEY"`,
     );
   const answer = await withNode(options, (client) => client.members());
   // Others only gossip: seeds, services, Serf agents.
   const nodes = answer.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
   if (name !== undefined && nodes.length === 0)
-    throw new ExitError(EXIT_REFUSED, `member ${printable(name)} not found; "funkctl get member" lists all`);
+    throw new ExitError(
+      EXIT_REFUSED,
+      `member ${printable(name)} not found; run "funkctl get member" to list all members`,
+    );
   if (options.json) return printJson({ ...answer, members: nodes });
   printTable([['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'], ...nodes.map(rowOf)]);
 }
@@ -30,21 +32,21 @@ function isNode({ role, tags }: ClusterMember): boolean {
   return role !== 'NonMember' && (kind === 'voter' || kind === 'non-voter' || role === 'Leader' || role === 'Follower');
 }
 
-function rowOf(member: ClusterMember): string[] {
+function rowOf(member: ClusterMember): Cell[] {
   const isPrimary = member.tags[TAG_ROLE] === 'voter' || member.role === 'Leader' || member.role === 'Follower';
   return [
     printable(member.name),
     isPrimary ? 'primary' : 'secondary',
-    member.serfState === '' ? 'unknown' : largestUnit(member.ageMs),
+    member.serfState === '' ? 'unknown' : formatShortDuration(member.ageMs),
     stateOf(member),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
-    member.heardMsAgo < 0 ? 'unknown' : `${largestUnit(member.heardMsAgo)} ago`,
+    member.heardMsAgo < 0 ? 'unknown' : `${formatShortDuration(member.heardMsAgo)} ago`,
   ];
 }
 
 /** `Standby`: it has no vote. */
-function stateOf({ role, serfState }: ClusterMember): string {
-  if (serfState === '') return colors.red('unknown');
-  if (serfState === 'failed' || serfState === 'left') return colors.red(serfState);
+function stateOf({ role, serfState }: ClusterMember): Cell {
+  if (serfState === '') return { text: 'unknown', color: 'red' };
+  if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };
   return role === 'Leader' || role === 'Follower' ? role : 'Standby';
 }

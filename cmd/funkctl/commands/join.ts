@@ -4,7 +4,7 @@ import { noEndpoint, parseEndpoint } from '../../../src/model/endpoint.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const GOSSIP_PORT = 7946;
 
@@ -13,7 +13,7 @@ export async function joinAddresses(addresses: readonly string[], options: Globa
   if (wrong !== undefined) throw new ExitError(EXIT_REFUSED, noEndpoint(wrong));
   const failures = await withNode(options, (client) => join(client, addresses));
   const answered = addresses.length - failures.length;
-  for (const failure of failures) process.stderr.write(`${printable(failure)}\n`);
+  for (const failure of failures) printNotice(`${printable(failure)}`);
   if (options.json) return printJson({ asked: addresses.length, answered, failures });
   printLine(`${answered} of ${addresses.length} addresses answered`);
 }

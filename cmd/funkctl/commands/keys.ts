@@ -3,7 +3,7 @@ import type { ClusterMember, KeyOperation, KeysAnswer, ManagementClient } from '
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 import { acksOf } from './reachability.ts';
 
 const DONE: Readonly<Record<Exclude<KeyOperation, 'list'>, string>> = {
@@ -28,8 +28,7 @@ export async function manageKeys(
   });
   if (options.json) printJson(answer);
   else if (operation === 'list') printKeys(answer);
-  for (const { nodeId, text } of answer.messages)
-    process.stderr.write(`${printable(nodeId)}: ${printable(text) || 'failed'}\n`);
+  for (const { nodeId, text } of answer.messages) printNotice(`${printable(nodeId)}: ${printable(text) || 'failed'}`);
   const problem = problemOf(answer, silent);
   if (problem !== undefined) throw new ExitError(EXIT_REFUSED, problem);
   if (operation !== 'list' && !options.json)
@@ -41,7 +40,7 @@ function problemOf({ members, responses, failures }: KeysAnswer, silent: readonl
   if (responses >= members) return failures === 0 ? undefined : `${failures} of ${members} nodes reported failure`;
   const failed = failures === 0 ? '' : `, ${failures} of them with a failure`;
   const whom = silent.length === 0 ? '' : `; no answer from ${silent.map(printable).join(', ')}`;
-  const advice = 'Repeat this command when all nodes are back, and do not remove the old key before';
+  const advice = 'Repeat this command when all nodes are back, and keep the old key until then';
   return `${responses} of ${members} nodes answered${failed}${whom}. ${advice}`;
 }
 

@@ -3,7 +3,7 @@ import { connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../s
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 export interface GetFlags {
   readonly prefix?: boolean;
@@ -35,7 +35,7 @@ export async function getKeys(key: string, flags: GetFlags, options: GlobalOptio
     else if (flags.keysOnly === true) printLine(printable(textOf(kv.key)));
     else printLine(`${printable(textOf(kv.key))} ${printable(textOf(kv.value))}`);
   }
-  if (more) process.stderr.write(`${kvs.length} of ${count} keys\n`);
+  if (more) printNotice(`${kvs.length} of ${count} keys`);
 }
 
 export async function putKey(key: string, value: string, options: GlobalOptions): Promise<void> {
@@ -58,7 +58,8 @@ export async function compareAndSet(
   options: GlobalOptions,
 ): Promise<void> {
   const given = [expect !== undefined, modRevision !== undefined, expectAbsent === true].filter(Boolean).length;
-  if (given !== 1) throw new ExitError(EXIT_USAGE, 'give one of --expect, --expect-revision and --expect-absent');
+  if (given !== 1)
+    throw new ExitError(EXIT_USAGE, 'specify exactly one of --expect, --expect-revision and --expect-absent');
   const expected = modRevision === undefined ? expect : { modRevision };
   const done = await withKv(options, async (kv, call) => kv.compareAndSet(key, expected, await valueOf(value), call));
   const { revision, succeeded, current } = done;

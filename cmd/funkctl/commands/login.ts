@@ -1,6 +1,5 @@
 /** `funkctl login` and `logout`: a credential for a secured cluster, on this machine. */
-import { readFileSync } from 'node:fs';
-import { text } from 'node:stream/consumers';
+import { existsSync } from 'node:fs';
 import {
   type Credential,
   logIn,
@@ -10,12 +9,13 @@ import {
 } from '../../../src/client.ts';
 import { endOf } from '../../../src/client/login.ts';
 import { deleteCredential, keptPath, readCredentials, storeCredential } from '../../../src/io/tls/credential-file.ts';
+import { readUserFile, SECRET_BYTES_MAX } from '../../../src/io/user-file.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { ownAddresses } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
-import { askedFor } from '../secret-input.ts';
+import { askedFor, readSecretInput } from '../secret-input.ts';
 
 /** Duration of an mDNS search. */
 const LOOK_MS = 1_000;
@@ -30,8 +30,9 @@ export async function login(given: string | undefined, options: GlobalOptions): 
   const { clusterName, user } = credential;
   const endsInMs = endOf(credential).endsAt - Date.now();
   if (options.json) return printJson({ clusterName, user, endsInMs, path });
-  printLine(`You are ${printable(user)} in cluster ${printable(clusterName)}. Your credential is in ${path}.`);
-  if (held !== undefined && held.user !== user) printLine(`That of ${printable(held.user)} is kept: ${keptPath(held)}`);
+  printLine(`Logged in as ${printable(user)} to cluster ${printable(clusterName)}. Your credential is in ${path}.`);
+  if (held !== undefined && held.user !== user)
+    printLine(`The credential of ${printable(held.user)} was kept: ${keptPath(held)}`);
 }
 
 export function logout({ clusterName, json }: GlobalOptions): void {
@@ -46,13 +47,13 @@ export function logout({ clusterName, json }: GlobalOptions): void {
     const names = found.map((one) => `${printable(one.clusterName)} (${one.path})`).join(', ');
     throw new ExitError(
       EXIT_USAGE,
-      `you have several credentials: say which by --cluster-name, or delete its file: ${names}`,
+      `you have several credentials: select one with --cluster-name, or delete its file: ${names}`,
     );
   }
   deleteCredential(credential);
   const { path, user } = credential;
   if (json) return printJson({ clusterName: credential.clusterName, user, path });
-  printLine(`You are ${printable(user)} in cluster ${printable(credential.clusterName)} no more: ${path} is deleted.`);
+  printLine(`Logged out ${printable(user)} from cluster ${printable(credential.clusterName)} and deleted ${path}.`);
 }
 
 /** Without `--endpoint`, from a node of this machine or one that mDNS finds. The token is shown only to a node of the cluster that gave it. */
@@ -66,8 +67,8 @@ async function credentialBy(token: string, options: GlobalOptions): Promise<Cred
       if (!(error instanceof NodeNotReachedError || error instanceof WrongAuthorityError)) throw error;
     }
   }
-  const what = 'no node of the cluster that gave this token is on this machine, or found by mDNS';
-  throw new ExitError(EXIT_UNREACHABLE, `${what}: give --endpoint with the address of one`);
+  const what = 'no node of the cluster that issued this token was found on this machine or by mDNS';
+  throw new ExitError(EXIT_UNREACHABLE, `${what}: specify a node's address with --endpoint`);
 }
 
 async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
@@ -82,13 +83,15 @@ async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
 
 async function tokenOf(given: string | undefined): Promise<string> {
   if (given === undefined && process.stdin.isTTY) return await askedFor('Token');
-  if (given === undefined || given === '-') return (await text(process.stdin)).trim();
+  if (given === undefined || given === '-') return (await readSecretInput()).trim();
   if (given.trim().toLowerCase().startsWith('fnk1-')) return given;
-  try {
-    return readFileSync(given, 'utf8').trim();
-  } catch (error) {
-    throw new ExitError(EXIT_USAGE, '--token is neither a token, which begins with "fnk1-", nor a file', {
-      cause: error,
-    });
-  }
+  const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
+  if (typeof text === 'string') return text.trim();
+  // A value that names no file may be a secret, so it is not printed.
+  throw new ExitError(
+    EXIT_USAGE,
+    existsSync(given)
+      ? `--token: ${given} ${text.problem}`
+      : '--token is neither a token (tokens start with "fnk1-") nor an existing file',
+  );
 }

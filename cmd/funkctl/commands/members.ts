@@ -2,11 +2,10 @@
 import type { ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
-import { colors } from '../colors.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
-import { printable, printJson, printTable } from '../output.ts';
+import { type Cell, printable, printJson, printNotice, printTable } from '../output.ts';
 
 export interface MembersOptions extends GlobalOptions {
   /** Also shows gossip addresses and tags. */
@@ -43,27 +42,31 @@ function saySpare(members: readonly ClusterMember[]): void {
   // Where nobody votes yet, there is no cluster that they could wait for.
   if (spare.length === 0 || !members.some(({ role }) => role === 'Leader' || role === 'Follower')) return;
   const names = spare.map(({ name }) => printable(name)).join(', ');
-  process.stderr.write(
-    `Ready to vote when a further node has joined, or a voter has left: ${names}. The number of voters is odd.\n`,
+  printNotice(
+    `Waiting to become voters: ${names}. The number of voters is kept odd, so another node must join or a voter must leave first.`,
   );
 }
 
-function rowOf(member: ClusterMember): string[] {
+function rowOf(member: ClusterMember): Cell[] {
   return [
     printable(member.name),
     member.role,
     // Raft members that gossip does not know have no age.
-    member.serfState === '' ? '-' : durationText(member.ageMs),
-    member.isRemoved ? colors.yellow('removed') : stateText(member.serfState),
+    member.serfState === '' ? '-' : formatDuration(member.ageMs),
+    member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(member.serfState),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
-    member.heardMsAgo < 0 ? '-' : durationText(member.heardMsAgo),
+    member.heardMsAgo < 0 ? '-' : formatDuration(member.heardMsAgo),
   ];
 }
 
-function stateText(state: string): string {
+function stateText(state: string): Cell {
   // Gossip has forgotten it, or has not heard of it since the start of the node that answers.
-  if (state === '') return colors.red('unknown');
-  return state === 'failed' ? colors.red(state) : state === 'alive' ? state : colors.yellow(printable(state));
+  if (state === '') return { text: 'unknown', color: 'red' };
+  return state === 'failed'
+    ? { text: state, color: 'red' }
+    : state === 'alive'
+      ? state
+      : { text: state, color: 'yellow' };
 }
 
 function addressAndTags(member: ClusterMember): string[] {

@@ -3,12 +3,12 @@ import { CallRefusedError } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 
 export async function showNodes(options: GlobalOptions): Promise<void> {
   const answer = await withNode(options, (client) => client.nodes()).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
-    const advice = '`funkctl status` says why, and `funkctl members` works without a leader';
+    const advice = 'run `funkctl status` for the reason; `funkctl members` works without a leader';
     throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
   });
   const { nodeId, leaderId, nodes } = answer;
@@ -20,8 +20,8 @@ export async function showNodes(options: GlobalOptions): Promise<void> {
   printLine('');
   // In the words of clusterfunk.
   if (nodes.some(({ raftState }) => raftState === 'Staging'))
-    process.stderr.write(
-      'Staging: ready to vote when a further node has joined, or a voter has left. The number of voters is odd.\n',
+    printNotice(
+      'Staging: waiting to become a voter. The number of voters is kept odd, so another node must join or a voter must leave first.',
     );
   printLine(`Reporting node: ${printable(nodeId)}   Leader node: ${printable(leaderId)}`);
 }

@@ -8,7 +8,7 @@ import { printable, printJson, printPairs } from '../output.ts';
 /** Finds the shard by `shardOfString`, the default of services. */
 export async function showOwner(key: string, options: GlobalOptions): Promise<void> {
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
-  if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; `funkctl status` says why');
+  if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` for the reason');
   const { shardCount, version: mapVersion } = map;
   const shard = shardOfString(key, shardCount);
   const owner = map.owners[map.ownerOf[shard] ?? -1];

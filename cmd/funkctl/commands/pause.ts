@@ -1,11 +1,11 @@
 /** `funkctl pause` and `resume`: while a pause lasts, only those shards and votes move that must. */
-import { userInfo } from 'node:os';
 import type { NodeStatus } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printTable } from '../output.ts';
+import { userName } from '../../../src/io/platform/user.ts';
 
 type Pauses = NodeStatus['pauses'];
 
@@ -13,20 +13,23 @@ export async function pauseMoves(
   {
     reason,
     forMs,
-    holder = userInfo().username,
+    holder = userName(),
   }: { readonly reason?: string; readonly forMs?: number; readonly holder?: string },
   options: GlobalOptions,
 ): Promise<void> {
   if (reason === undefined && forMs === undefined) return await listPauses(options);
   if (reason === undefined || forMs === undefined)
-    throw new ExitError(EXIT_USAGE, 'a pause needs a reason and an end, such as: --reason "new switch" --for 2h');
+    throw new ExitError(
+      EXIT_USAGE,
+      'a pause requires a reason and a duration, such as: --reason "new switch" --for 2h',
+    );
   await withNode(options, (client) => client.operations.pause({ holder, reason, forMs }));
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
-  printLine(`Voluntary moves are paused for ${durationText(forMs)} by ${printable(holder)}`);
+  printLine(`Voluntary moves are paused for ${formatDuration(forMs)} by ${printable(holder)}`);
 }
 
 export async function resumeMoves(
-  { holder = userInfo().username, all }: { readonly holder?: string; readonly all: boolean },
+  { holder = userName(), all }: { readonly holder?: string; readonly all: boolean },
   options: GlobalOptions,
 ): Promise<void> {
   const ended = await withNode(options, async (client) => {
@@ -35,7 +38,7 @@ export async function resumeMoves(
     return holders;
   });
   if (options.json) return printJson({ ended });
-  printLine(ended.length === 0 ? 'There is no pause' : `Ended: the pause of ${ended.map(printable).join(', ')}`);
+  printLine(ended.length === 0 ? 'There is no pause' : `Ended the pause held by ${ended.map(printable).join(', ')}`);
 }
 
 async function listPauses(options: GlobalOptions): Promise<void> {
@@ -43,8 +46,8 @@ async function listPauses(options: GlobalOptions): Promise<void> {
   if (options.json) return printJson({ pauses });
   if (pauses.length === 0) return printLine('There is no pause: shards and votes move as needed');
   printTable([
-    ['HOLDER', 'ENDS IN', 'REASON'],
-    ...pauses.map((pause) => [printable(pause.holder), durationText(pause.endsInMs), printable(pause.reason)]),
+    ['HOLDER', 'EXPIRES IN', 'REASON'],
+    ...pauses.map((pause) => [printable(pause.holder), formatDuration(pause.endsInMs), printable(pause.reason)]),
   ]);
 }
 
@@ -52,7 +55,8 @@ async function listPauses(options: GlobalOptions): Promise<void> {
 export function pausesText(pauses: Pauses): string {
   return pauses
     .map(
-      ({ holder, reason, endsInMs }) => `${durationText(endsInMs)} more by ${printable(holder)}: ${printable(reason)}`,
+      ({ holder, reason, endsInMs }) =>
+        `${formatDuration(endsInMs)} left, held by ${printable(holder)}: ${printable(reason)}`,
     )
     .join('; ');
 }

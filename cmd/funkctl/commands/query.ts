@@ -32,10 +32,20 @@ export async function askMembers(query: QueryArguments, options: GlobalOptions):
       if (message.kind === 'response') {
         const text = Buffer.from(message.payload).toString();
         if (options.json) printJson({ kind: message.kind, from: message.from, payload: text }, 'line');
-        else printLine(`Response from '${message.from}': ${text}`);
+        else printResponse(message.from, text);
       } else if (options.json) printJson(message, 'line');
       else if (message.kind === 'ack') printLine(`Ack from '${message.from}'`);
-      else printLine(`Total Acks: ${message.acks}\nTotal Responses: ${message.responses}`);
+      else {
+        printLine(`Total Acks: ${message.acks}`);
+        printLine(`Total Responses: ${message.responses}`);
+      }
     }
   });
+}
+
+/** Further lines of a response are indented, so that they cannot pass for the response of another member. */
+function printResponse(from: string, text: string): void {
+  const [first, ...rest] = text.replace(/\r?\n$/, '').split(/\r?\n/);
+  printLine(`Response from '${from}': ${first}`);
+  for (const line of rest) printLine(`  | ${line}`);
 }

@@ -3,7 +3,7 @@ import type { ManagementClient } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printIndented, printJson, printLine } from '../output.ts';
 
 interface Reached {
   readonly total: number;
@@ -26,7 +26,7 @@ export async function testReachability(options: ReachabilityOptions): Promise<vo
   if (options.json) printJson(reached);
   else report(reached, options);
   if (reached.missing.length + reached.unexpected.length + reached.duplicates.length > 0)
-    throw new ExitError(EXIT_REFUSED, 'the members that answered are not those that gossip lists as alive');
+    throw new ExitError(EXIT_REFUSED, 'the members that responded differ from those that gossip lists as alive');
 }
 
 async function ask(client: ManagementClient, { json, verbose }: ReachabilityOptions): Promise<Reached> {
@@ -45,7 +45,7 @@ async function ask(client: ManagementClient, { json, verbose }: ReachabilityOpti
     lastAt = performance.now();
     if (acked.has(from)) duplicates.add(from);
     acked.add(from);
-    if (verbose && !json) printLine(`\tAck from '${printable(from)}'`);
+    if (verbose && !json) printIndented(`Ack from '${from}'`);
   }
   return {
     total: gossiped.length,
@@ -82,7 +82,7 @@ function report(reached: Reached, { verbose }: ReachabilityOptions): void {
     printLine('These members are listed as alive, but did not answer:');
     printNames(missing);
     printLine(
-      'They may have just failed. If they run, UDP to or from them is lost: check firewalls, NAT, their advertised addresses ' +
+      'They may have just failed. If they are running, UDP packets to or from them are being lost: check firewalls, NAT, their advertised addresses ' +
         'and the load of their machines.',
     );
   }
@@ -90,5 +90,5 @@ function report(reached: Reached, { verbose }: ReachabilityOptions): void {
 }
 
 function printNames(names: readonly string[]): void {
-  for (const name of names) printLine(`\t${printable(name)}`);
+  for (const name of names) printIndented(name);
 }

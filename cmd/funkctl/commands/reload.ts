@@ -10,5 +10,5 @@ export async function reloadNode(node: string | undefined, options: GlobalOption
   const report = await withNode(options, (client) => client.operations.reload(node));
   if (options.json) printJson(report);
   else for (const line of reloadLines(report)) printLine(printable(`${report.nodeId}: ${line}`));
-  if (report.refused.length > 0) throw new ExitError(EXIT_REFUSED, 'some settings were refused');
+  if (report.refused.length > 0) throw new ExitError(EXIT_REFUSED, 'some settings were rejected');
 }

@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CallRefusedError } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const TRY_AGAIN_MS = 1_000;
 
@@ -32,8 +32,10 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
       if (waitMs === undefined || !isRetryable(error)) throw error;
       const { message } = error;
       if (performance.now() + TRY_AGAIN_MS > until)
-        throw new ExitError(EXIT_TIMED_OUT, `not granted within ${durationText(waitMs)}: ${message}`, { cause: error });
-      if (message !== printed) process.stderr.write(`waiting: ${printable(message)}\n`);
+        throw new ExitError(EXIT_TIMED_OUT, `not granted within ${formatDuration(waitMs)}: ${message}`, {
+          cause: error,
+        });
+      if (message !== printed) printNotice(`waiting: ${printable(message)}`);
       printed = message;
       await sleep(TRY_AGAIN_MS);
     }
@@ -43,7 +45,7 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
 export async function givePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
   const leaderId = await withNode(options, (client) => client.giveRestartPermit(holder));
   if (options.json) return printJson({ leaderId, given: true });
-  printLine('The permit is released');
+  printLine('Permit released');
 }
 
 const RETRYABLE: ReadonlySet<string> = new Set([

@@ -6,5 +6,5 @@ import { printJson, printLine } from '../output.ts';
 export async function finishSecuring(options: GlobalOptions): Promise<void> {
   await withNode(options, (client) => client.finishSecuring());
   if (options.json) return printJson({ secured: true });
-  printLine('The cluster is secured: its nodes refuse whoever has no credential.');
+  printLine('The cluster is secured: its nodes now reject callers without a credential.');
 }

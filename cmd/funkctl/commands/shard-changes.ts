@@ -1,6 +1,6 @@
 /** Turns the options of `funkctl shards set`, `unset`, `plan` and `resize` into requests. */
 import type { ShardSettingsChange } from '../../../src/client.ts';
-import { parseDurationMs } from '../durations.ts';
+import { parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 
 export interface SetFlags {
@@ -88,7 +88,7 @@ export function unsetChange(flags: UnsetFlags): ShardSettingsChange {
 
 export function resizeChange(count: string | undefined, { done, abort }: ResizeFlags): ShardSettingsChange {
   const given = [count !== undefined, done === true, abort === true].filter(Boolean).length;
-  if (given !== 1) throw usage('give the new number of shards, --done or --abort');
+  if (given !== 1) throw usage('specify exactly one of the new number of shards, --done or --abort');
   if (count !== undefined) return { resize: { kind: 'begin', to: parseCount(count, 'the number of shards') } };
   return { resize: { kind: done === true ? 'done' : 'abort' } };
 }
@@ -100,7 +100,7 @@ export function parseCount(text: string, what: string): number {
 }
 
 function parseQuarantine(text: string): number {
-  const ms = parseDurationMs(text);
+  const ms = parseDuration(text, SECOND_MS);
   if (ms === undefined) throw usage(`--worker-quarantine ${text}: expected a duration such as 1h`);
   return Math.round(ms);
 }
@@ -137,7 +137,7 @@ function splitPair(text: string, flag: string, form: string): [string, string] {
 }
 
 function someChange(change: ShardSettingsChange): ShardSettingsChange {
-  if (Object.keys(change).length === 0) throw usage('give at least one setting; see --help');
+  if (Object.keys(change).length === 0) throw usage('specify at least one setting; see --help');
   return change;
 }
 

@@ -1,10 +1,10 @@
 /** `funkctl shards set`, `unset`, `resize` and `settings`: the settings of the shard distribution. */
 import type { ShardSettingsAnswer, ShardSettingsChange } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printPairs } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printPairs } from '../output.ts';
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
   const { settings } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
@@ -22,7 +22,7 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   });
   // Settings may name nodes that will join later, so a mistyped name is not an error.
   for (const node of unknown)
-    process.stderr.write(`Warning: there is no node ${printable(node)}. The setting takes effect if it joins.\n`);
+    printNotice(`Warning: there is no node ${printable(node)}. The setting takes effect if it joins.`);
   if (options.json) return printJson({ leaderId, settings });
   printLine('The settings are now:');
   printSettings(settings);
@@ -42,7 +42,7 @@ function printSettings(settings: ShardSettingsAnswer): void {
   printPairs([
     ['Standbys per shard', String(settings.replicas)],
     ['Moves per shard map', settings.moveCap === 0 ? 'no limit' : `at most ${settings.moveCap}`],
-    ['Worker id quarantine', durationText(settings.workerQuarantineMs)],
+    ['Worker id quarantine', formatDuration(settings.workerQuarantineMs)],
     ['Weights', listed(settings.nodeWeights.map(({ nodeId, weight }) => `${printable(nodeId)} ${weight}`))],
     ['Costs', listed(settings.shardCosts.map(({ from, to, cost }) => `${range(from, to)} cost ${cost}`))],
     ['Pinned', rules(settings.pins)],

@@ -2,7 +2,7 @@
 import type { NodeStatus } from '../../../src/client.ts';
 import { waitingText } from '../../../src/model/waiting-text.ts';
 import { withNode } from '../connection.ts';
-import { ageText, durationText } from '../durations.ts';
+import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printPairs } from '../output.ts';
 import { pausesText } from './pause.ts';
@@ -13,16 +13,14 @@ export async function showStatus(options: GlobalOptions): Promise<void> {
   printPairs([...pairsOf(status), ['Your IP', yourAddress]]);
 }
 
-const DAY_MS = 86_400_000;
-
 const DISK_TEXTS: Readonly<Record<string, string>> = {
   low: 'nearly full: there is no space for the next log segment; free disk space',
-  full: 'full: this node takes no writes and cannot be the leader; free disk space',
+  full: 'full: this node accepts no writes and cannot be the leader; free disk space',
 };
 
 const HEALTH_TEXTS: Readonly<Record<string, string>> = {
-  disk: 'a write to the Raft log has been hanging for seconds: check the disk; another voter takes over leadership if there is one',
-  loop: 'the event loop runs late, the machine is overloaded; another voter takes over leadership if there is one',
+  disk: 'a write to the Raft log has been stalled for several seconds: check the disk; another voter, if there is one, takes over as leader',
+  loop: 'the event loop is delayed because the machine is overloaded; another voter, if there is one, takes over as leader',
 };
 
 function pairsOf(status: NodeStatus): [string, string][] {
@@ -33,14 +31,18 @@ function pairsOf(status: NodeStatus): [string, string][] {
     ['Cluster id', status.clusterId === '' ? 'none yet' : printable(status.clusterId)],
     ['Created at', createdText(status.createdMs)],
     ['Node ID', printable(status.nodeId)],
-    ['State', `${status.state} for ${durationText(status.stateForMs)}`],
+    ['State', `${status.state} for ${formatDuration(status.stateForMs)}`],
     ['Role', status.role],
     ['Leader ID', status.leaderId === '' ? 'none' : printable(status.leaderId)],
     ['Term', String(status.term)],
     ['Nodes', `${raftCount} Raft, ${status.memberCount} Serf`],
     ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, raftCount)]] satisfies [string, string][])),
+    ...sizePairs(status),
     ['Shards', shardsText(status)],
-    ...status.features.map((feature): [string, string] => ['Feature', featureText(feature)]),
+    // A feature that is off only because nothing has needed it yet is not worth a line.
+    ...status.features
+      .filter(({ isOn, lagging }) => isOn || lagging.length > 0)
+      .map((feature): [string, string] => ['Feature', featureText(feature)]),
     ...(DISK_TEXTS[status.room] === undefined
       ? []
       : ([['Disk', DISK_TEXTS[status.room] ?? '']] satisfies [string, string][])),
@@ -51,7 +53,7 @@ function pairsOf(status: NodeStatus): [string, string][] {
       ? []
       : ([['Certificate', certificateText(status)]] satisfies [string, string][])),
     ...(status.securing === null ? [] : ([['Secured', securingText(status.securing)]] satisfies [string, string][])),
-    ...(status.authorityPhase === '' ? [] : ([['Authority', authorityText(status)]] satisfies [string, string][])),
+    ...(status.authorityPhase === '' ? [] : ([['CA', authorityText(status)]] satisfies [string, string][])),
     ...(status.pauses.length === 0 ? [] : ([['Moves paused', pausesText(status.pauses)]] satisfies [string, string][])),
     ...(status.restartPermit === null
       ? []
@@ -62,27 +64,26 @@ function pairsOf(status: NodeStatus): [string, string][] {
 
 function certificateText({ certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue }: NodeStatus): string {
   if (leftMs <= 0)
-    return `ended ${ageText(-leftMs)} ago, and others refuse this node: its log says why it is not renewed`;
-  const days = Math.floor(leftMs / DAY_MS);
-  const left = days > 1 ? `ends in ${days} days` : `ends in ${durationText(leftMs)}`;
-  return isOverdue ? `${left}, and is not renewed: the log of this node says why` : left;
+    return `expired ${formatLongDuration(-leftMs)} ago, so other nodes reject this one; see its log for why renewal failed`;
+  const left = `expires in ${formatDuration(leftMs)}`;
+  return isOverdue ? `${left}; renewal is overdue, see this node's log` : left;
 }
 
 function securingText({ notReady }: NonNullable<NodeStatus['securing']>): string {
-  if (notReady.length === 0) return 'not yet, but all nodes are ready: end the changeover with "funkctl secure"';
+  if (notReady.length === 0) return 'not yet, but all nodes are ready: finish with "funkctl secure"';
   return `not yet: ${printable(notReady.join('; '))}`;
 }
 
 function authorityText({ authorityPhase, authorityWaitingFor: nodes }: NodeStatus): string {
-  if (nodes.length > 0) return `is being exchanged, and waits for ${nodes.map(printable).join(', ')}`;
-  const command = 'funkctl certificate rotate-authority';
-  if (authorityPhase !== 'signing') return `is being exchanged: ${command}`;
-  return `is being exchanged; the former one counts until "${command} --drop-old"`;
+  if (nodes.length > 0) return `rotation in progress, waiting for ${nodes.map(printable).join(', ')}`;
+  const command = 'funkctl certificate rotate-ca';
+  if (authorityPhase !== 'signing') return `rotation in progress; continue it with "${command}"`;
+  return `rotation in progress; the old CA is trusted until you run "${command} --drop-old"`;
 }
 
 function createdText(createdMs: number): string {
   if (createdMs === 0) return 'not known yet';
-  return `${new Date(createdMs).toUTCString()} (${ageText(Date.now() - createdMs)} ago)`;
+  return `${new Date(createdMs).toUTCString()} (${formatLongDuration(Date.now() - createdMs)} ago)`;
 }
 
 /** How many voters may still fail before the majority is lost; without a majority, how many are missing. */
@@ -92,8 +93,15 @@ function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus
   const more = down === 0 ? '' : `${down} ${down === 1 ? 'is' : 'are'} down, and `;
   const further = down === 0 ? '' : spare === 0 ? 'further ' : ' more';
   // Two nodes have one voter: with two, each would stop the other by its death.
-  const cure = count === 1 && down === 0 && raftCount > 1 ? '; with a third node, 3 vote, and one can fail' : '';
+  const cure =
+    count === 1 && down === 0 && raftCount > 1 ? '; add a third node to get 3 voters, of which one can fail' : '';
   return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${cure}`;
+}
+
+function sizePairs({ minVoters, shrunkFrom, voterCount }: NodeStatus): [string, string][] {
+  const pairs: [string, string][] = minVoters === 0 ? [] : [['Min. voters', String(minVoters)]];
+  const shrunk = `from ${shrunkFrom} voters to ${voterCount}, to keep the quorum while nodes were stopped; it grows again when nodes return`;
+  return shrunkFrom === 0 ? pairs : [...pairs, ['Shrunk', shrunk]];
 }
 
 function shardsText(status: NodeStatus): string {
@@ -106,9 +114,9 @@ function shardsText(status: NodeStatus): string {
 /** Nodes of older versions hold back a feature, and are kept out of the cluster once it is on. */
 function featureText({ name, since, isOn, lagging }: NodeStatus['features'][number]): string {
   const nodes = lagging.map(printable).join(', ');
-  const cure = `until version ${since} or newer is installed there`;
-  if (isOn) return `${name}: on${nodes === '' ? '' : `; kept out of the cluster ${cure}: ${nodes}`}`;
-  return `${name}: off, ${nodes === '' ? 'its first use turns it on' : `${cure}: ${nodes}`}`;
+  const upgrade = `upgraded to version ${since} or newer: ${nodes}`;
+  if (!isOn) return `${name}: off until these nodes are ${upgrade}`;
+  return nodes === '' ? `${name}: on` : `${name}: on; these nodes cannot join until they are ${upgrade}`;
 }
 
 function permitText({ holder, nodeId }: NonNullable<NodeStatus['restartPermit']>): string {

@@ -1,18 +1,20 @@
 /** `funkctl token`: texts with which nodes join a secured cluster, and people log in. */
 import type { CreatedToken, ManagementClient, NodeStatus, TokenQuestion } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
+import { programCommand } from '../../../src/config/program-command.ts';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
 import { DEFAULT_CLUSTER_NAME, withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration, formatExactDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
+import { shellWord } from '../../../src/model/printed-text.ts';
 
 export interface TokenFlags {
   readonly nodeRole?: string;
   readonly user?: string;
-  readonly right?: ManagementRight;
+  readonly permission?: ManagementRight;
   readonly role: readonly string[];
   readonly lastsMs?: number;
   readonly once: boolean;
@@ -35,19 +37,19 @@ export async function listTokens(options: GlobalOptions): Promise<void> {
   const rows = tokens.map(({ id, nodeRole, user, endsInMs, isForOneUse }) => [
     printable(id),
     nodeRole === '' ? `user ${printable(user)}` : `node ${printable(nodeRole)}`,
-    durationText(endsInMs),
-    isForOneUse ? 'once' : 'any number',
+    formatDuration(endsInMs),
+    isForOneUse ? 'once' : 'unlimited',
   ]);
-  printTable([['ID', 'FOR', 'ENDS IN', 'USES'], ...rows]);
+  printTable([['ID', 'FOR', 'EXPIRES IN', 'USES'], ...rows]);
 }
 
 /** Takes the token itself, too: who wants to end one may have nothing else. */
 export async function revokeToken(idOrToken: string, options: GlobalOptions): Promise<void> {
   const id = /^fnk1-[^-]+-([^-]+)-/i.exec(idOrToken)?.[1]?.toLowerCase() ?? idOrToken;
-  if (id === '') throw new ExitError(EXIT_USAGE, 'name the token: "funkctl token list" shows their IDs');
+  if (id === '') throw new ExitError(EXIT_USAGE, 'specify a token or its ID; "funkctl token list" shows the IDs');
   await withNode(options, (client) => client.revokeToken(id));
   if (options.json) return printJson({ revoked: id });
-  printLine(`token ${printable(id)} has ended`);
+  printLine(`token ${printable(id)} revoked`);
 }
 
 export async function rotateTokens(options: GlobalOptions): Promise<void> {
@@ -71,18 +73,22 @@ async function make(client: ManagementClient, question: TokenQuestion): Promise<
   return { created, status: answer?.status };
 }
 
-function questionOf({ nodeRole, user, right, role, lastsMs, once: isForOneUse }: TokenFlags): TokenQuestion {
+function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneUse }: TokenFlags): TokenQuestion {
   const times = { isForOneUse, ...(lastsMs !== undefined && { lastsMs }) };
-  const roles = [...(right === undefined ? [] : [MANAGEMENT_ROLES[right]]), ...role];
+  const roles = [...(permission === undefined ? [] : [MANAGEMENT_ROLES[permission]]), ...role];
   if (user === undefined) {
     if (roles.length > 0)
       throw new ExitError(
         EXIT_USAGE,
-        '--right and --role say what a user may do: name one, such as "funkctl token create ann --right read"',
+        '--permission and --role require a user name, as in "funkctl token create ann --permission read"',
       );
     return { ...times, nodeRole: nodeRole ?? 'voter' };
   }
-  if (nodeRole !== undefined) throw new ExitError(EXIT_USAGE, 'a token is for nodes or for a user: give one of both');
+  if (nodeRole !== undefined)
+    throw new ExitError(
+      EXIT_USAGE,
+      'a token is either for nodes or for a user: specify --node-role or a user name, not both',
+    );
   return { ...times, user, roles };
 }
 
@@ -90,27 +96,20 @@ function questionOf({ nodeRole, user, right, role, lastsMs, once: isForOneUse }:
 function print({ created, status }: MadeToken, options: GlobalOptions): void {
   if (options.json) return printJson(created);
   printLine(created.token);
-  const uses = created.isForOneUse ? ', for one use' : '';
+  const uses = created.isForOneUse ? ' and can be used once' : '';
   const login = options.files === undefined ? loginCommand(status) : 'send it as "Authorization: Bearer TOKEN"';
   const { clusterName = DEFAULT_CLUSTER_NAME, endpoints } = status ?? {};
   const join = joinOptions(endpoints?.[TAG_EP_SERF], created.token, clusterName);
-  const use = created.user === '' ? `${npx()}funknode ${join.text}` : login;
-  process.stderr.write(`It lasts ${lifeText(created.endsInMs)}${uses}. To use it: ${printable(use)}\n`);
-  if (created.user === '' && join.onlyHere !== undefined) process.stderr.write(`${join.onlyHere}\n`);
+  const use = created.user === '' ? `${programCommand('funknode')} ${join.text}` : login;
+  printNotice(`The token is valid for ${formatValidity(created.endsInMs)}${uses}. To use it: ${printable(use)}`);
+  if (created.user === '' && join.onlyHere !== undefined) printNotice(`${join.onlyHere}`);
 }
 
-function lifeText(ms: number): string {
+function formatValidity(ms: number): string {
   const hours = ms / HOUR_MS;
-  return Number.isInteger(hours) && hours <= HOURS_SHOWN_MAX
-    ? `${hours} ${hours === 1 ? 'hour' : 'hours'}`
-    : durationText(ms);
+  return Number.isInteger(hours) && hours <= HOURS_SHOWN_MAX ? formatExactDuration(ms) : formatDuration(ms);
 }
 
 function loginCommand(status: NodeStatus | undefined): string {
-  return `${npx()}funkctl --endpoint ${status?.endpoints[TAG_EP_MANAGEMENT] ?? 'HOST'} login`;
-}
-
-/** The programs of a project are not on the PATH: whoever runs this one by npx runs the others so. */
-function npx(): string {
-  return process.env['npm_command'] === 'exec' ? 'npx ' : '';
+  return `${programCommand('funkctl')} --endpoint ${shellWord(status?.endpoints[TAG_EP_MANAGEMENT] ?? 'HOST')} login`;
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { findingsOf } from '../../../src/model/verdict.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printJson, printLine } from '../output.ts';
+import { printJson } from '../output.ts';
 import { TopState } from '../top-screen.ts';
 
 /** Ages go on while nothing changes. */
@@ -29,7 +29,8 @@ export async function showTop(options: GlobalOptions): Promise<void> {
   });
   const facts = state.facts(Date.now());
   if (options.json) return printJson(facts === undefined ? {} : { findings: findingsOf(facts), facts });
-  for (const line of state.lines(Date.now(), { rows: Number.POSITIVE_INFINITY, columns: 100 })) printLine(line);
+  // The lines are escaped already, and may have colours.
+  process.stdout.write(`${state.lines(Date.now(), { rows: Number.POSITIVE_INFINITY, columns: 100 }).join('\n')}\n`);
 }
 
 class TopScreen {
@@ -79,7 +80,7 @@ class TopScreen {
         await this.#watch(endpoint === undefined ? given : { ...given, endpoint, timeoutMs: 2_000 }, () => {
           tries = 0;
         });
-        this.#problem = 'the node has ended the connection';
+        this.#problem = 'the node closed the connection';
       } catch (error) {
         if (signal.aborted) return;
         // At the start there is no other node to ask.

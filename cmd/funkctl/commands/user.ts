@@ -3,11 +3,12 @@ import type { RoleChange, UserChange } from '../../../src/client.ts';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 import { newPassword } from '../secret-input.ts';
+import { shellOperand } from '../../../src/model/printed-text.ts';
 
 export interface UserFlags {
-  readonly right?: ManagementRight;
+  readonly permission?: ManagementRight;
   readonly role: readonly string[];
 }
 
@@ -26,7 +27,7 @@ export async function listUsers(options: GlobalOptions): Promise<void> {
       .join(', ') || '-',
     hasPassword ? 'yes' : 'no',
   ]);
-  printTable([['USER', 'RIGHT', 'ROLES', 'PASSWORD'], ...rows]);
+  printTable([['USER', 'PERMISSION', 'ROLES', 'PASSWORD'], ...rows]);
 }
 
 export async function addUser(
@@ -37,13 +38,13 @@ export async function addUser(
   const password = hasPassword ? { password: await newPassword(user) } : {};
   await change(user, { change: 'add', roles: rolesOf(flags), ...password }, options);
   if (options.json) return;
-  printLine(`User ${printable(user)} is added`);
-  if (!hasPassword) process.stderr.write(`To let it in: funkctl token create ${printable(user)}\n`);
+  printLine(`User ${printable(user)} added`);
+  if (!hasPassword) printNotice(`To let the user log in: funkctl token create ${shellOperand(user)}`);
 }
 
 export async function deleteUser(user: string, options: GlobalOptions): Promise<void> {
   await change(user, { change: 'delete' }, options);
-  if (!options.json) printLine(`User ${printable(user)} is deleted, with all tokens and certificates`);
+  if (!options.json) printLine(`User ${printable(user)} deleted; their tokens and certificates are no longer valid`);
 }
 
 export async function changeRights(
@@ -55,7 +56,7 @@ export async function changeRights(
   const roles = rolesOf(flags);
   await change(user, { change: kind, roles }, options);
   const what = roles.map(printable).join(', ');
-  if (!options.json) printLine(`User ${printable(user)} ${kind === 'grant' ? 'has' : 'has no more'}: ${what}`);
+  if (!options.json) printLine(`User ${printable(user)} ${kind === 'grant' ? 'now has' : 'no longer has'}: ${what}`);
 }
 
 export async function setPassword(
@@ -82,7 +83,12 @@ export async function listRoles(options: GlobalOptions): Promise<void> {
 export async function changeRole(role: string, wanted: RoleChange, options: GlobalOptions): Promise<void> {
   await withNode(options, (client) => client.changeRole(role, wanted));
   if (options.json) return printJson({ role, ...wanted });
-  const done = { add: 'is added', delete: 'is deleted', grant: 'opens these keys', revoke: 'does not open these keys' };
+  const done = {
+    add: 'added',
+    delete: 'deleted',
+    grant: 'now grants access to these keys',
+    revoke: 'no longer has this grant',
+  };
   printLine(`Role ${printable(role)} ${done[wanted.change]}`);
 }
 
@@ -91,6 +97,6 @@ async function change(user: string, wanted: UserChange, options: GlobalOptions):
   if (options.json) printJson({ user, change: wanted.change, ...(wanted.roles && { roles: wanted.roles }) });
 }
 
-function rolesOf({ right, role }: UserFlags): readonly string[] {
-  return [...(right === undefined ? [] : [MANAGEMENT_ROLES[right]]), ...role];
+function rolesOf({ permission, role }: UserFlags): readonly string[] {
+  return [...(permission === undefined ? [] : [MANAGEMENT_ROLES[permission]]), ...role];
 }

@@ -1,7 +1,7 @@
 /** `funkctl whoami`: whom the cluster takes the caller for, why, what it may do, and until when. */
 import { endOf } from '../../../src/client/login.ts';
 import { withNode } from '../connection.ts';
-import { durationText } from '../durations.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs } from '../output.ts';
 
@@ -12,12 +12,12 @@ export async function showCaller(options: GlobalOptions): Promise<void> {
   const certificate = shown === 'certificate' ? credentials?.certificate : undefined;
   // The cluster tells the end of tokens alone.
   const endsInMs = certificate === undefined ? answer.endsInMs : endOf({ certificate }).endsAt - Date.now();
-  if (!isEnforced) return printLine('This cluster is not secured: whoever reaches its ports may do everything.');
-  const ends = endsInMs === 0 ? '' : `, which ends in ${durationText(endsInMs)}`;
+  if (!isEnforced) return printLine('This cluster is not secured: anyone who can reach its ports has full access.');
+  const ends = endsInMs === 0 ? '' : `, which expires in ${formatDuration(endsInMs)}`;
   printPairs([
     nodeId === '' ? ['User', user === '' ? 'none' : printable(user)] : ['Node', printable(nodeId)],
-    ['Shown', shown === 'none' ? 'nothing' : `a ${printable(shown)}${ends}`],
-    ['Rights', listed(rights)],
+    ['Credential', shown === 'none' ? 'none' : `a ${printable(shown)}${ends}`],
+    ['Permissions', listed(rights)],
     ['Roles', listed(roles)],
     ['Keys', rights.includes('admin') ? 'all' : listed(keys)],
   ]);

@@ -15,27 +15,37 @@ import {
 } from '../../../src/offline.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
-import { readUserFile } from '../../../src/config/user-file.ts';
+import { PROGRAM_OPTIONS } from '../../../src/config/program-options.ts';
+import { Refusal } from '../../../src/config/schema.ts';
+import { readUserFile } from '../../../src/io/user-file.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';
+import { printLine, printNotice } from '../../terminal.ts';
 
 /** The largest number of voters. */
 const PEERS_MAX = 7;
 const PEERS_BYTES_MAX = 65_536;
 
+export const TOKEN_FLOOR_FLAG = [
+  '--token-floor <time>',
+  'derive the first fencing tokens from this time, such as 2027-01-31T12:00:00Z; default: the current time',
+] as const;
+
 export interface ForceOptions {
+  readonly tokenFloor?: string;
   readonly yes?: boolean;
   readonly peers?: string;
   readonly from?: string;
 }
 
 interface RestoreFlags {
+  readonly tokenFloor?: string;
   readonly dataDir: string;
   readonly nodeId?: string;
   readonly peers?: string;
 }
 
 export function addBackupVerbs(program: Command, onCode: (code: number) => void): void {
-  const backup = program.command('backup').description('save and check backups of the replicated state');
+  const backup = program.command('backup').description('save and verify backups of the replicated state');
   backup
     .command('save <data-dir> <file>')
     .description(
@@ -43,35 +53,39 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     )
     .action(async (folder: string, file: string) => {
       const stored = await storeBackup(file, encodeBackup(await copyDirectory(folder)));
-      for (const line of backupLines(stored)) say(line);
+      for (const line of backupLines(stored)) printLine(line);
       onCode(EXIT_DONE);
     });
   backup
     .command('verify <file>')
-    .description('check that a backup is complete and can be restored')
+    .description('verify that a backup is complete and can be restored')
     .action(async (file: string) => {
-      for (const line of backupLines(await verifyBackup(file))) say(line);
-      say(`${file} is valid`);
+      for (const line of backupLines(await verifyBackup(file))) printLine(line);
+      printLine(`${file} is valid`);
       onCode(EXIT_DONE);
     });
   program
     .command('restore <file>')
     .description('create a new cluster from a backup, in an empty data directory')
     .requiredOption('--data-dir <path>', 'data directory of the new node; it must be empty')
-    .option('--node-id <id>', 'id of the new node; default: that of the node in the backup')
-    .option('--peers <file>', 'JSON file with the ids of all nodes that are restored from this backup')
+    .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup')
+    .option('--peers <file>', 'JSON file with the IDs of all nodes that are restored from this backup')
+    .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, nodeId, peers } = flags;
       const own = nodeId === undefined ? undefined : nodeIdOf(nodeId, '--node-id');
       const together = peers === undefined ? undefined : readPeers(peers);
-      const outcome = await restoreBackup(dataDir, await verifyBackup(file), { nodeId: own, peers: together });
-      for (const line of outcomeLines(outcome, dataDir)) say(line);
+      const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
+      const outcome = await restoreBackup(dataDir, await verifyBackup(file), options);
+      for (const line of outcomeLines(outcome, dataDir)) printLine(line);
       onCode(EXIT_DONE);
     });
 }
 
 /** Resolves with the exit code. */
-export async function forceAfter(folder: string, { yes, peers, from }: ForceOptions): Promise<number> {
+export async function forceAfter(folder: string, flags: ForceOptions): Promise<number> {
+  const { yes, peers, from } = flags;
+  const tokenFloor = parseTokenFloor(flags.tokenFloor);
   if ((peers === undefined) !== (from === undefined))
     throw new ConfigError(['--peers and --from must be given together']);
   const shared: SharedBeginning | undefined =
@@ -79,13 +93,21 @@ export async function forceAfter(folder: string, { yes, peers, from }: ForceOpti
       ? undefined
       : { peers: readPeers(peers), backup: await verifyBackup(from) };
   if (yes !== true) {
-    for (const line of inspectionLines(inspectDirectory(folder))) say(line);
+    for (const line of inspectionLines(inspectDirectory(folder))) printLine(line);
     return refuseWithoutYes(shared === undefined ? WARNING_ALONE : warningTogether(shared));
   }
-  const outcome = await forceNewCluster(folder, shared);
-  for (const line of outcomeLines(outcome, folder)) say(line);
-  if (outcome.kind === 'begun') say(`the old data is in ${folder}/quarantine`);
+  const outcome = await forceNewCluster(folder, shared, { tokenFloor });
+  for (const line of outcomeLines(outcome, folder)) printLine(line);
+  if (outcome.kind === 'begun') printLine(`the old data is in ${folder}/quarantine`);
   return EXIT_DONE;
+}
+
+function parseTokenFloor(text: string | undefined): Date | undefined {
+  if (text === undefined) return undefined;
+  const { schema, meta } = PROGRAM_OPTIONS.tokenFloor;
+  if (schema.read(text) instanceof Refusal)
+    throw new ConfigError([`--token-floor: ${JSON.stringify(text)} is not ${meta.expected}`]);
+  return new Date(text);
 }
 
 const WARNING_ALONE =
@@ -96,7 +118,8 @@ function warningTogether({ peers, backup }: SharedBeginning): string {
 }
 
 export function refuseWithoutYes(text: string): number {
-  process.stderr.write(`${text}\nNothing was changed. Add --yes to do it.\n`);
+  printNotice(text);
+  printNotice('Nothing was changed. Add --yes to proceed.');
   return EXIT_USAGE;
 }
 
@@ -135,10 +158,14 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
       `an earlier run was interrupted and is now complete: ${folder} has the data of node ${nodeId} of cluster ${clusterId ?? 'none'}`,
     ];
   }
-  const { nodeId, clusterId, voters, firstIndex, replaces, uncertain } = outcome;
+  const { nodeId, clusterId, voters, firstIndex, firstRevision, firstLeader, replaces, uncertain } = outcome;
   const role = voters.length === 1 ? 'the only voter' : `one of the voters (${voters.join(', ')})`;
+  const start =
+    nodeId === firstLeader
+      ? `its log starts at ${firstIndex} and its revisions at ${firstRevision}`
+      : `it waits for ${firstLeader}, which will be the first leader`;
   return [
-    `node ${nodeId} is ${role} of the new cluster ${clusterId}; its log begins at ${firstIndex}`,
+    `node ${nodeId} is ${role} of the new cluster ${clusterId}; ${start}`,
     `${uncertain} entries that may not have been committed are part of it`,
     ...(replaces === undefined
       ? []
@@ -159,7 +186,7 @@ function readPeers(path: string): NodeId[] {
   }
   if (!Array.isArray(value) || value.length === 0 || value.length > PEERS_MAX) throw new ConfigError([problem]);
   const peers = value.map((peer: unknown) => nodeIdOf(String(peer), path));
-  if (new Set(peers).size < peers.length) throw new ConfigError([`${path} names a node twice`]);
+  if (new Set(peers).size < peers.length) throw new ConfigError([`${path} lists a node twice`]);
   return peers;
 }
 
@@ -170,8 +197,4 @@ function nodeIdOf(text: string, where: string): NodeId {
 
 function list(members: readonly string[]): string {
   return members.join(' ') || 'none';
-}
-
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
 }

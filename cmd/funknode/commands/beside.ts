@@ -17,42 +17,56 @@ export async function runBeside(
     const { askForUpgrade } = await import('./upgrade.ts');
     return await askForUpgrade(config);
   }
+  // The listener is never removed: without one, a signal during the start or a second signal would kill the process.
+  const upgradeAsked = new Promise<void>((resolve) => process.on('SIGUSR2', () => resolve()));
   if (programOption(settings, 'forceNewCluster')) {
     const { forceOnce } = await import('./forced-start.ts');
-    await forceOnce(config);
+    await forceOnce(config, programOption(settings, 'tokenFloor'));
   }
   const [processor, memory] = [programOption(settings, 'cpuProfileFile'), programOption(settings, 'memoryProfileFile')];
   const files = { processor, memory };
   const hasProfile = processor !== undefined || memory !== undefined;
   const profiles = hasProfile ? await (await import('../profiles.ts')).beginProfiles(files) : undefined;
+  const objects = await prepareObjects(settings);
   try {
-    return await run((node, log) => besideNode(settings, node, log));
+    return await run((node, log) => besideNode(node, log, { upgradeAsked, objects }));
   } finally {
     await profiles?.write();
   }
 }
 
-function besideNode(settings: Settings, node: FunkNode, log: Log): () => void {
+type Task = (node: FunkNode, log: Log, signal: AbortSignal) => Promise<void>;
+
+/** Parses the files before the node starts, because parsing a large one would hold up its heartbeats. */
+async function prepareObjects(settings: Settings): Promise<Task | undefined> {
+  const paths = programOption(settings, 'initialObjectConfigFiles');
+  const dumpEveryMs = programOption(settings, 'objectsDumpInterval');
+  if (paths.length === 0 && dumpEveryMs === undefined) return undefined;
+  const [{ readObjects }, { keepObjects }] = await Promise.all([import('../object-files.ts'), import('../objects.ts')]);
+  const lines: Parameters<Log['say']>[] = [];
+  const initial = readObjects(paths, { say: (...line) => void lines.push(line) });
+  const folder = programOption(settings, 'homeDir') ?? '.';
+  return (node, log, signal) => {
+    for (const line of lines) log.say(...line);
+    return keepObjects(node, log, { initial, dumpEveryMs, folder, signal });
+  };
+}
+
+function besideNode(
+  node: FunkNode,
+  log: Log,
+  { upgradeAsked, objects }: { readonly upgradeAsked: Promise<void>; readonly objects: Task | undefined },
+): () => void {
   const ended = new AbortController();
   const failed = (error: unknown): void => {
     if (!ended.signal.aborted) log.say('error', 'program', error instanceof Error ? error.message : String(error));
   };
-  const onUpgrade = (): void => {
-    import('./upgrade.ts').then(({ stopWhenPermitted }) => stopWhenPermitted(node, log, ended.signal)).catch(failed);
-  };
-  process.once('SIGUSR2', onUpgrade);
-  const initial = programOption(settings, 'initialObjectConfigFiles');
-  const dumpEveryMs = programOption(settings, 'objectsDumpInterval');
-  if (initial.length > 0 || dumpEveryMs !== undefined) {
-    const folder = programOption(settings, 'homeDir') ?? '.';
-    import('../objects.ts')
-      .then(({ keepObjects }) => keepObjects(node, log, { initial, dumpEveryMs, folder, signal: ended.signal }))
-      .catch(failed);
-  }
-  return () => {
-    ended.abort();
-    process.off('SIGUSR2', onUpgrade);
-    // A late signal must not end the process at once.
-    process.on('SIGUSR2', () => undefined);
-  };
+  upgradeAsked
+    .then(async () => {
+      const { stopWhenPermitted } = await import('./upgrade.ts');
+      if (!ended.signal.aborted) await stopWhenPermitted(node, log, ended.signal);
+    })
+    .catch(failed);
+  objects?.(node, log, ended.signal).catch(failed);
+  return () => ended.abort();
 }

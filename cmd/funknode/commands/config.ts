@@ -1,10 +1,12 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
 import type { EndpointName, HandlerSpec, NodeConfig } from '../../../src/config/node-config.ts';
-import { type OptionKey, optionMeta, optionName, readOption } from '../../../src/config/option-table.ts';
+import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
 import { inOrder, resolveSettings, type Settings } from '../settings.ts';
+import { printable, printableJson } from '../../../src/model/printed-text.ts';
 
 interface Row {
   readonly name: string;
+  readonly releasedName: string;
   readonly value: unknown;
   readonly shown: string;
   readonly source: string;
@@ -20,6 +22,7 @@ export function configText(settings: Settings, asJson: boolean): string {
     const value = isHidden ? '(hidden)' : 'value' in read ? plain(read.value) : undefined;
     return {
       name: optionName(key),
+      releasedName: releasedName(key),
       value: value ?? null,
       shown: shownValue(key, value, config),
       source: setting?.source ?? 'default',
@@ -30,12 +33,14 @@ export function configText(settings: Settings, asJson: boolean): string {
 }
 
 function jsonOf(rows: readonly Row[]): string {
-  const entries = rows.map(({ name, value, source, place }) => [name, { value, source, ...(place && { place }) }]);
-  return `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`;
+  const entries = rows.flatMap(({ name, releasedName, value, source, place }) =>
+    [releasedName, name].map((key) => [key, { value, source, ...(place && { place }) }]),
+  );
+  return `${printableJson(JSON.stringify(Object.fromEntries(entries), null, 2))}\n`;
 }
 
 function tableOf(rows: readonly Row[]): string {
-  const lines = rows.map(({ name, shown, source, place }) => [name, shown, place ?? source]);
+  const lines = rows.map(({ name, shown, source, place }) => [name, shown, place ?? source].map(printable));
   const all = [['SETTING', 'VALUE', 'SOURCE'], ...lines] as [string, string, string][];
   const widths = [0, 1].map((column) => Math.max(...all.map((line) => (line[column] as string).length)));
   const [nameWidth, valueWidth] = widths as [number, number];

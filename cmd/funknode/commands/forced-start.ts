@@ -1,11 +1,14 @@
 /** `--force-new-cluster`: when most voters are lost for good, this one goes on alone, with its data, as the only voter of a new cluster. */
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { EtcdConfig } from '../../../src/config/etcd-options.ts';
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import { FunkNode } from '../../../src/index.ts';
+import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { nodeIdOf } from '../../../src/model/ids.ts';
-import { forceNewCluster, inspectDirectory } from '../../../src/offline.ts';
+import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../../src/offline.ts';
+import { printNotice } from '../../terminal.ts';
 
 /** In the data directory: it was done, and is not done again. */
 const DONE_FILE = 'FORCED';
@@ -14,43 +17,63 @@ const LOOKS = 100;
 const LOOK_MS = 100;
 
 /** Does nothing when it was done before, or there is nothing to force. @throws {ConfigError} while another voter answers. */
-export async function forceOnce(config: NodeConfig): Promise<void> {
-  const { dataDir } = config;
+export async function forceOnce(config: NodeConfig, floor?: string): Promise<void> {
+  const { dataDir, etcd } = config;
+  const tokenFloor = floor === undefined ? undefined : new Date(floor);
   if (dataDir === undefined || config.kind !== 'voter')
     throw new ConfigError([
       config.kind === 'voter'
-        ? 'force-new-cluster: give --data-dir with the data to go on with'
-        : `force-new-cluster: only a voter has data to go on with, and this node is a ${config.kind}`,
+        ? 'force-new-cluster: specify --data-dir with the data to recover from'
+        : `force-new-cluster: only a voter has data to recover from, and this node is a ${config.kind}`,
     ]);
   const done = join(dataDir, DONE_FILE);
   if (existsSync(done)) {
-    say(`it was done before (${done}), and is not done again: remove the option`);
+    say(`already applied (${done}), so it is ignored: remove the option`);
     return;
   }
+  if (etcd !== undefined) return await forceInEtcd(etcd, dataDir, tokenFloor);
   if (!existsSync(join(dataDir, 'CLUSTER'))) {
-    say(`${dataDir} has no data of a cluster: the node starts as ever`);
+    say(`${dataDir} contains no cluster data: the node starts as usual`);
     return;
   }
   const { nodeId, configuration } = inspectDirectory(dataDir);
   const others = configuration.voters.map(nodeIdOf).filter((voter) => voter !== nodeId);
-  if (others.length === 0) return;
-  say(`looking for the other voters for ${(LOOKS * LOOK_MS) / 1_000} s: ${others.join(', ')}`);
-  const answering = await firstToAnswer(config, others);
+  // A single voter is forced as well: its directory may be an old copy, which would issue the same tokens again.
+  const answering = others.length === 0 ? undefined : await firstToAnswer(config, others);
   if (answering !== undefined)
     throw new ConfigError([
-      `force-new-cluster: voter ${answering} answers, and both would serve the same shards: nothing was changed. Leave out the option, or stop that node for good first`,
+      `force-new-cluster: voter ${answering} is still running, and both clusters would serve the same shards: nothing was changed. Remove the option, or stop that node permanently first`,
     ]);
-  const outcome = await forceNewCluster(dataDir);
-  writeFileSync(done, `${new Date().toISOString()}\n`);
+  const outcome = await forceNewCluster(dataDir, undefined, { tokenFloor });
+  markDone(dataDir);
   const clusterId = outcome.kind === 'begun' ? outcome.clusterId : outcome.now.clusterId;
-  say(`no other voter answers: this node is the only voter of the new cluster ${clusterId ?? ''}`);
+  say(`no other voter responded: this node is the only voter of the new cluster ${clusterId ?? ''}`);
   say(
-    `the data as it was is in ${join(dataDir, 'quarantine')}; start the others again only after "funknode recover rejoin"`,
+    `the previous data is in ${join(dataDir, 'quarantine')}; start the others again only after "funknode recover rejoin"`,
   );
+}
+
+async function forceInEtcd(etcd: EtcdConfig, dataDir: string, tokenFloor: Date | undefined): Promise<void> {
+  say('checking that no node leads the cluster in etcd');
+  const forced = await forceNewClusterInEtcd({ ...etcd, tokenFloor });
+  if (forced === undefined) {
+    say(`etcd has no cluster under ${etcd.prefix}: the node starts as usual`);
+    return;
+  }
+  markDone(dataDir);
+  say(
+    `etcd now holds the new cluster ${forced.clusterId}; its log starts at ${forced.firstIndex}. Start the other nodes without this option`,
+  );
+}
+
+function markDone(dataDir: string): void {
+  makeDirectoryDurablySync(dataDir);
+  writeDurablySync(join(dataDir, DONE_FILE), `${new Date().toISOString()}\n`);
 }
 
 /** Gossips as the node that it is, so that keys and certificates are the right ones. */
 async function firstToAnswer(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
+  say(`looking for the other voters for ${(LOOKS * LOOK_MS) / 1_000} s: ${voters.join(', ')}`);
   const node = new FunkNode({ ...config, thread: 'caller' });
   await node.start();
   try {
@@ -66,5 +89,5 @@ async function firstToAnswer(config: NodeConfig, voters: readonly string[]): Pro
 }
 
 function say(text: string): void {
-  process.stderr.write(`funknode: force-new-cluster: ${text}\n`);
+  printNotice(`funknode: force-new-cluster: ${text}`);
 }

@@ -23,35 +23,43 @@ type LogRecord = Exclude<BatchDump['records'], FormatFault>[number];
 import { thisHost } from '../../../src/config/host-interface.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
 import { EXIT_DONE, EXIT_USAGE, exitCodeOf } from '../exit-codes.ts';
-import { addBackupVerbs, forceAfter, type ForceOptions, inspectionLines, refuseWithoutYes } from './beginnings.ts';
+import {
+  addBackupVerbs,
+  forceAfter,
+  type ForceOptions,
+  inspectionLines,
+  refuseWithoutYes,
+  TOKEN_FLOOR_FLAG,
+} from './beginnings.ts';
 import { onlyVoterDirectory, WHERE_DATA_IS } from './own-directories.ts';
+import { printJson, printLine, printNotice } from '../../terminal.ts';
 
 const EXIT_DAMAGED = 65;
 /** Bytes of the data of an entry that are printed. */
 const DATA_SHOWN = 24;
 
-/** R-1, R-2 and R-4 of recovery.md, which is not in the package. */
+/** A summary of R-1, R-2 and R-4 in recovery.md. */
 const PROCEDURES = `
-The data of one node is lost or damaged, and the others have a leader:
-  funknode recover rejoin DATA_DIR --yes, and start the node: it returns as a new member.
+If one node's data is lost or damaged, and the other nodes have a leader:
+  Run "funknode recover rejoin DATA_DIR --yes" and start the node. It rejoins as a new member.
 
-The data of a majority of the voters is lost for good:
-  1. Stop all nodes that are left. On each: funknode recover inspect DATA_DIR
-  2. Choose the node whose last entry has the highest term, and of equal terms the highest index.
-     There, and only there: funknode recover force-new-cluster DATA_DIR --yes, and start the node.
-  3. On each of the others: funknode recover rejoin DATA_DIR --yes, and start it with --join.
+If the data of a majority of the voters is permanently lost:
+  1. Stop all remaining nodes, and run "funknode recover inspect DATA_DIR" on each.
+  2. Choose the node whose last entry has the highest term; break ties by the highest index. On that
+     node only, run "funknode recover force-new-cluster DATA_DIR --yes" and start it.
+  3. On each other node, run "funknode recover rejoin DATA_DIR --yes" and start it with --join.
 
-Nobody has a credential for the secured cluster any more:
-  funknode recover admin DATA_DIR, as the user of a voter or as root.
+If all credentials for a secured cluster are lost:
+  Run "funknode recover admin DATA_DIR" as the user that runs a voter, or as root.
 
-Nobody knows the password of the user root any more:
-  funknode recover root-password DATA_DIR, on any voter. Then restart that node.
+If the password of the user root is lost:
+  Run "funknode recover root-password DATA_DIR" on any voter, then restart that node.
 `;
 
 /** Resolves with the exit code. */
 export async function runOffline(argv: readonly string[]): Promise<number> {
   let code: number = EXIT_DONE;
-  const program = new Command('funknode').exitOverride();
+  const program = new Command('funknode').configureHelp({ helpWidth: 100 }).exitOverride();
   const act = <T, F = string>(work: (folder: F, options: T) => number | Promise<number>) => {
     return async (folder: F, options: T): Promise<void> => {
       code = await work(folder, options);
@@ -63,12 +71,12 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .description('print all batches and records')
     .option('--json', 'print JSON');
   dump.action(act<Options>((folder, { json }) => dumpWal(folder, json === true)));
-  wal.command('verify <data-dir>').description('check that a node can start with this log').action(act(verifyWal));
+  wal.command('verify <data-dir>').description('verify that a node can start from this log').action(act(verifyWal));
   const snap = program.command('snap').description('inspect the snapshots of a data directory');
-  snap.command('verify <data-dir>').description('check all snapshots against their checksums').action(act(verifySnap));
+  snap.command('verify <data-dir>').description('verify the checksums of all snapshots').action(act(verifySnap));
   const recover = program
     .command('recover')
-    .description('repair a node or a cluster after the loss of data or of a quorum')
+    .description('recover a node or a cluster after losing data, quorum or credentials')
     .addHelpText('after', PROCEDURES);
   const inspect = recover
     .command('inspect <data-dir>')
@@ -78,26 +86,30 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .action(act<Options>((folder, { json }) => inspectAndPrint(folder, json === true)));
   const rejoin = recover
     .command('rejoin <data-dir>')
-    .description('move the data to quarantine/, so that the node joins again as a new member');
+    .description('move the data to quarantine/, so that the node rejoins as a new member');
   rejoin.option('--yes', 'confirm the change').action(act(rejoinAfter));
   const force = recover.command('force-new-cluster <data-dir>');
   force
-    .description('create a new cluster from the state of this node, with this node as the only voter')
+    .description("create a new cluster from this node's state, with this node as the only voter")
     .option('--yes', 'confirm the change');
-  force.option('--peers <file>', 'JSON file with the ids of all first voters; the same on each of them');
-  force.option('--from <backup>', 'with --peers: the backup of the most advanced of them; the same on each');
+  force.option('--peers <file>', 'JSON file with the IDs of all initial voters; use the same file on each');
+  force.option('--from <backup>', 'with --peers: a backup of the most up-to-date voter; use the same file on each');
+  force.option(...TOKEN_FLOOR_FLAG);
   force.action(act<ForceOptions>(forceAfter));
   const admin = recover.command('admin [data-dir]');
   admin
-    .description('of a secured cluster: a new credential for the user root, for you; the node may run')
-    .addHelpText('after', `\nWithout a directory, that of your only voter is taken. Else: ${WHERE_DATA_IS}.`)
-    .option('--output <file>', 'write it there (~/.config/funkctl)');
+    .description('issue a new root credential for a secured cluster; the node may be running')
+    .addHelpText(
+      'after',
+      `\nThe data directory can be omitted if you run only one voter. To find it:\n${WHERE_DATA_IS.replace('; ', ';\n')}.`,
+    )
+    .option('--output <file>', 'write the credential to this file (default: in ~/.config/funkctl)');
   admin.action(act<AdminOptions, string | undefined>(makeAdminCredential));
   const password = recover.command('root-password <data-dir>');
-  password.description('print a new password for the user root, which counts once this node has started again');
+  password.description('generate a new password for the user root; it takes effect when this node restarts');
   password.action(
     act((folder) => {
-      say(newRootPassword(folder));
+      printLine(newRootPassword(folder));
       return EXIT_DONE;
     }),
   );
@@ -109,10 +121,11 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) {
       if (error.code === 'commander.missingArgument' && error.message.includes('data-dir'))
-        process.stderr.write(`${WHERE_DATA_IS}\n`);
+        printNotice(`${WHERE_DATA_IS}`);
       return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE;
     }
-    process.stderr.write(`funknode: ${(error as Error).message}\n`);
+    const problems = error instanceof ConfigError ? error.problems : [(error as Error).message];
+    for (const problem of problems) printNotice(`funknode: ${problem}`);
     return exitCodeOf(error);
   }
   return code;
@@ -127,13 +140,9 @@ interface Options {
   readonly yes?: boolean;
 }
 
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
 /** A missing folder would otherwise count as an empty, valid log. */
 function refuseMissing(folder: string): void {
-  if (!existsSync(folder)) throw new ConfigError([`folder ${folder} does not exist`]);
+  if (!existsSync(folder)) throw new ConfigError([`directory ${folder} does not exist`]);
 }
 
 function dumpWal(folder: string, asJson: boolean): number {
@@ -142,15 +151,16 @@ function dumpWal(folder: string, asJson: boolean): number {
   if (asJson) {
     for (const { file, batches } of segments)
       for (const { offset, header, records } of batches)
-        say(
-          JSON.stringify({
+        printJson(
+          {
             file,
             offset,
             header,
             records: records instanceof FormatFault ? records : records.map(shown),
-          }),
+          },
+          'line',
         );
-  } else for (const segment of segments) for (const line of segmentLines(segment)) say(line);
+  } else for (const segment of segments) for (const line of segmentLines(segment)) printLine(line);
   return conclude(verdict instanceof StorageError ? verdict : undefined, folder);
 }
 
@@ -184,35 +194,35 @@ function verifyWal(folder: string): number {
   refuseMissing(folder);
   const { segments, verdict } = walDump(folder);
   const batches = segments.reduce((sum, segment) => sum + segment.batches.length, 0);
-  say(`${folder}: ${segments.length} segments, ${batches} batches`);
+  printLine(`${folder}: ${segments.length} segments, ${batches} batches`);
   return conclude(verdict instanceof StorageError ? verdict : undefined, folder);
 }
 
 function conclude(trouble: StorageError | undefined, folder: string): number {
   if (trouble === undefined) {
-    say(`${folder} is valid: a node can start with it`);
+    printLine(`${folder} is valid: a node can start with it`);
     return EXIT_DONE;
   }
-  process.stderr.write(`funknode: ${trouble.message}\n`);
+  printNotice(`funknode: ${trouble.message}`);
   return EXIT_DAMAGED;
 }
 
 function verifySnap(folder: string): number {
   refuseMissing(folder);
   const verdicts = verifySnapshots(folder);
-  if (verdicts.length === 0) say(`${folder} has no snapshot`);
+  if (verdicts.length === 0) printLine(`${folder} has no snapshot`);
   for (const { file, bytes, result } of verdicts) {
-    if (result instanceof FormatFault)
-      process.stderr.write(`${file}: damaged at byte ${result.offset}: ${result.reason}\n`);
-    else say(`${file}: ${bytes} bytes, valid, up to index ${result.lastLog.index} of term ${result.lastLog.term}`);
+    if (result instanceof FormatFault) printNotice(`${file}: damaged at byte ${result.offset}: ${result.reason}`);
+    else
+      printLine(`${file}: ${bytes} bytes, valid, up to index ${result.lastLog.index} of term ${result.lastLog.term}`);
   }
   return verdicts.some(({ result }) => result instanceof FormatFault) ? EXIT_DAMAGED : EXIT_DONE;
 }
 
 function inspectAndPrint(folder: string, asJson: boolean): number {
   const found = inspectDirectory(folder);
-  if (asJson) say(JSON.stringify(found));
-  else for (const line of inspectionLines(found)) say(line);
+  if (asJson) printJson(found, 'line');
+  else for (const line of inspectionLines(found)) printLine(line);
   return EXIT_DONE;
 }
 
@@ -220,7 +230,7 @@ function makeAdminCredential(folder: string | undefined, { output }: AdminOption
   const credential = adminCredential(folder ?? onlyVoterDirectory(thisHost().stateHome));
   if (output !== undefined) writeCredential(credential, output);
   const path = output ?? storeCredential(credential);
-  say(`the credential for the user ${credential.user} of cluster ${credential.clusterName} is in ${path}`);
+  printLine(`the credential for the user ${credential.user} of cluster ${credential.clusterName} is in ${path}`);
   return EXIT_DONE;
 }
 
@@ -228,12 +238,12 @@ async function rejoinAfter(folder: string, { yes }: Options): Promise<number> {
   refuseWithoutNode(folder);
   if (yes !== true) {
     return refuseWithoutYes(
-      `The data in ${folder} will be moved to its subfolder quarantine/, and the node will join again as a new member. Data that only this node has is lost to the cluster.`,
+      `The data in ${folder} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster loses any data that exists only on this node.`,
     );
   }
   const { path, nodeId } = await setAside(folder);
   const name =
-    nodeId === undefined ? 'its id could not be read, so give it with --node-id' : `it keeps its id ${nodeId}`;
-  say(`the data is in ${path}; at its next start the node joins as a new member: ${name}`);
+    nodeId === undefined ? 'its id could not be read, so specify it with --node-id' : `it keeps its id ${nodeId}`;
+  printLine(`the data is in ${path}; at its next start the node joins as a new member: ${name}`);
   return EXIT_DONE;
 }

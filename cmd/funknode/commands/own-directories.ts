@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ConfigError } from '../../../src/config/config-error.ts';
 
 export const WHERE_DATA_IS =
-  'a node prints its data directory when it starts, as "data"; that of the service is /var/lib/funknode/data';
+  'a node prints its data directory at startup, as "data"; the system service uses /var/lib/funknode/data';
 
 /** That of the only voter of a secured cluster below `stateHome`. Throws {@link ConfigError} when there is none, or several. */
 export function onlyVoterDirectory(stateHome: string): string {
@@ -16,7 +16,7 @@ export function onlyVoterDirectory(stateHome: string): string {
     only === undefined
       ? `there is no voter of a secured cluster in ${base}`
       : `several voters have their data in ${base}: ${found.join(', ')}`;
-  throw new ConfigError([`${what}; give the data directory of one: ${WHERE_DATA_IS}`]);
+  throw new ConfigError([`${what}; specify a voter's data directory: ${WHERE_DATA_IS}`]);
 }
 
 /** Of all clusters. `stateHome`: as for {@link onlyVoterDirectory}. */

@@ -3,13 +3,14 @@ import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
 import { bannerFields, bannerText } from '../banner.ts';
-import { EXIT_BROKEN, EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
+import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
 import { noticingSecured, sayHowToJoin } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
 import { Narrator } from '../narrator.ts';
 import { systemdSender, tellSystemd } from '../systemd.ts';
-import { hasLostTerminal, listenForStop } from '../signals.ts';
+import { isHangUp, listenForStop } from '../signals.ts';
+import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
 
 /** One or two are enough. After more, the banner is printed without endpoints. */
 const TURNS_MAX = 100;
@@ -19,7 +20,7 @@ export interface RunFacts {
   readonly config: NodeConfig;
   readonly warnings: readonly string[];
   /** For a reload. Throws ConfigError. */
-  readonly readSettings?: () => NodeConfig;
+  readonly readSettings?: (warn: (warning: string) => void) => NodeConfig;
   /** Called when the node runs; the function that it returns is called before the node stops. */
   readonly onRunning?: (node: FunkNode, log: Log) => () => void;
 }
@@ -48,14 +49,14 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   });
   const inThread = (settings: NodeConfig): NodeConfig => ({ ...settings, thread: settings.thread ?? 'caller' });
   const onReload = (): NodeConfig => {
-    const settings = readSettings?.() ?? config;
+    const settings = readSettings?.((warning) => log.say('warn', 'setting', warning)) ?? config;
     log.setLevel(settings.logLevel);
     return inThread(settings);
   };
   const node: FunkNode = new FunkNode(inThread(config), { logger, onReload });
   process.on('SIGHUP', () => {
     // Also sent when the terminal of the program is closed, which `listenForStop` sees.
-    if (!hasLostTerminal()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));
+    if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));
   });
   using narrator = new Narrator(node, log);
   const ended = new Promise<number>((resolve) => {
@@ -80,7 +81,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
       showBanner(log, { version, config: node.config, view: node.view(), dataDir: node.dataDir, isSecured });
       narrator.tell();
       const endRunning = onRunning?.(node, log);
-      const send = systemdSender((reason) => log.say('warn', 'systemd', `systemd is not told: ${reason}`));
+      const send = systemdSender((reason) => log.say('warn', 'systemd', `failed to notify systemd: ${reason}`));
       const endTelling = tellSystemd(node, { environment: process.env, pid: process.pid, send });
       endShow = () => {
         endTelling();
@@ -91,7 +92,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     endShow();
     if (cause === EXIT_DONE) await node.stop();
     if (typeof cause === 'number') return cause;
-    log.say('info', 'stopping', `${cause}: leaving the cluster; a second signal ends the process at once`);
+    log.say('info', 'stopping', `${cause}: leaving the cluster; a second signal exits immediately`);
     narrator.isStopping = true;
     await node.stop();
     return EXIT_DONE;
@@ -120,11 +121,14 @@ function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
   else log.say('info', 'started', `funknode ${facts.version}`, bannerFields(facts));
 }
 
-/** After an unexpected error the state cannot be trusted: log it and exit, without leaving the cluster. */
+/**
+ * Entry points contain their own errors, and the loop handles those of the core. An error that arrives here has interrupted unknown work, so it is
+ * logged and the process exits without leaving the cluster.
+ */
 function crashLoudly(log: Log): void {
   const crash = (error: unknown): void => {
     log.say('error', 'broken', error instanceof Error ? (error.stack ?? error.message) : String(error));
-    process.exit(EXIT_BROKEN);
+    process.exit(EXIT_FAILED);
   };
   process.on('uncaughtException', crash);
   process.on('unhandledRejection', crash);

@@ -2,40 +2,68 @@
  * `funknode --signal-upgrade`, and what the running node does then: it waits for the permit to restart, leaves the cluster in order, and ends, for its
  * supervisor to start the new version.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CallRefusedError, type ClusterCredentials, connectManagement } from '../../../src/client.ts';
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import type { FunkNode } from '../../../src/index.ts';
+import { PEM_BYTES_MAX, readUserFile } from '../../../src/io/user-file.ts';
 import { TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { EXIT_DONE } from '../exit-codes.ts';
 import type { Log } from '../logging.ts';
 import { directoriesBelow } from './own-directories.ts';
+import { findUpgradeTarget } from './upgrade-target.ts';
+import { canSendSignals } from '../../../src/io/platform/signals.ts';
 
 const TRY_AGAIN_MS = 1_000;
 
-/** Signals the node that runs on the data directory of these settings. Resolves with the exit code. @throws {ConfigError} when there is none, or several. */
+/** Signals the node that runs on the data directory of these settings. Resolves with the exit code. @throws {ConfigError} when there is none, there are several, or it cannot be signalled. */
 export async function askForUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<number> {
+  if (!canSendSignals())
+    throw new ConfigError([
+      'signal-upgrade: Windows has no SIGUSR2: run `funkctl restart-permit acquire`, then restart the node',
+    ]);
   const folders = dataDir === undefined ? directoriesBelow(dataRoot) : [dataDir];
   const running: { readonly folder: string; readonly pid: number }[] = [];
   for (const folder of folders.filter((one) => existsSync(join(one, 'LOCK')))) {
-    const pid = await runningProcess(folder);
+    const pid = await runningProcess(folder).catch((error: unknown) => {
+      throw refusal(folder, error);
+    });
     if (pid !== undefined) running.push({ folder, pid });
   }
   const [found] = running;
   if (found === undefined)
-    throw new ConfigError([`signal-upgrade: no node runs on ${folders.join(', ') || `a directory in ${dataRoot}`}`]);
+    throw new ConfigError([
+      `signal-upgrade: no node is running on ${folders.join(', ') || `a directory in ${dataRoot}`}`,
+    ]);
   if (running.length > 1)
     throw new ConfigError([
-      `signal-upgrade: several nodes run here, on ${running.map(({ folder }) => folder).join(', ')}: name one by --data-dir`,
+      `signal-upgrade: several nodes are running, on ${running.map(({ folder }) => folder).join(', ')}: select one with --data-dir`,
     ]);
-  process.kill(found.pid, 'SIGUSR2');
+  const pid = signalNode(found.folder, found.pid);
   process.stdout.write(
-    `Process ${found.pid} stops as soon as the cluster permits a restart; its supervisor starts the new version.\n`,
+    `Process ${pid} stops as soon as the cluster permits a restart; its supervisor starts the new version.\n`,
   );
   return EXIT_DONE;
+}
+
+/** Returns the pid that was signalled, which differs from `recordedPid` for a node in a container. */
+function signalNode(folder: string, recordedPid: number): number {
+  try {
+    const target = findUpgradeTarget(join(folder, 'LOCK'), recordedPid);
+    if ('problem' in target) throw new Error(target.problem);
+    process.kill(target.pid, 'SIGUSR2');
+    return target.pid;
+  } catch (error) {
+    throw refusal(folder, error);
+  }
+}
+
+function refusal(folder: string, cause: unknown): ConfigError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return new ConfigError([`signal-upgrade: the node on ${folder} was not signalled: ${reason}`]);
 }
 
 /** Rejects with the reason of the signal when the node stops for another reason. */
@@ -56,7 +84,7 @@ export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortS
 /** Undefined: the cluster permits it. The permit ends when the node is back. */
 async function permitRefusal(node: FunkNode): Promise<string | undefined> {
   const at = node.view().endpoints.get(TAG_EP_MANAGEMENT);
-  if (at === undefined) return 'the node does not listen for management yet';
+  if (at === undefined) return "the node's management port is not open yet";
   try {
     const client = await connectManagement(at, credentialsOf(node));
     try {
@@ -74,8 +102,11 @@ async function permitRefusal(node: FunkNode): Promise<string | undefined> {
 
 function credentialsOf({ tls, config }: FunkNode): { readonly credentials?: ClusterCredentials } {
   // Management alone speaks TLS.
-  if (tls === undefined && config.tls && config.certFile !== undefined)
-    return { credentials: { authorities: [readFileSync(config.certFile, 'utf8')], domain: undefined } };
+  if (tls === undefined && config.tls && config.certFile !== undefined) {
+    const pem = readUserFile(config.certFile, { bytesMax: PEM_BYTES_MAX, isReload: true });
+    if (typeof pem !== 'string') throw new Error(`${config.certFile} ${pem.problem}`);
+    return { credentials: { authorities: [pem], domain: undefined } };
+  }
   if (tls === undefined) return {};
   const { ca: authorities, cert: certificate, key } = tls;
   return {

@@ -25,7 +25,10 @@ export interface ClusterSchemeOptions {
    * `cluster:///ep.shop`.
    */
   readonly authority?: string;
-  /** The zone of this program: channels use nodes with the tag `zone` of this value alone, as long as one of them lives and publishes the name. */
+  /**
+   * The zone of this program. Channels use only nodes whose `zone` tag has this value, as long as one of them is alive
+   * and publishes the endpoint. Default: no preference.
+   */
   readonly zone?: string;
 }
 
@@ -84,7 +87,7 @@ export function serveClusterScheme(source: ClusterSource, options: ClusterScheme
   registerScheme();
   const slot = slotOf(authority);
   if (slot.source !== undefined) {
-    throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is resolved by another source already`);
+    throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is already resolved by another source`);
   }
   slot.follow(source, zone);
   return () => {

@@ -4,6 +4,7 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoi
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
+import { synchronous } from '../../servers/routing/route-decision.ts';
 import type { RouteAnswer } from '../../servers/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
@@ -88,9 +89,9 @@ export class OwnerCache {
     const map = this.#picture?.shardMap;
     if (shardOf === undefined) return this.#anyOf(endpoints, map);
     if (map === undefined) return { why: 'no shard map is known yet', reason: 'no-owner' };
-    const shard = shardOf(map.shardCount) as ShardId;
+    const shard = synchronous(shardOf(map.shardCount)) as ShardId;
     const index = map.ownerOf[shard];
-    if (index === undefined) throw new RangeError(`${shard} is no shard of ${map.shardCount}`);
+    if (index === undefined) throw new RangeError(`shard ${shard} does not exist: there are ${map.shardCount} shards`);
     const hint = this.#hintFor(shard, map);
     const node = hint?.owner ?? map.owners[index]?.node;
     if (node === undefined) return { why: `shard ${shard} has no owner`, reason: 'no-owner' };

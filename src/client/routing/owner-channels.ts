@@ -6,6 +6,7 @@ import {
   type ChannelOptions,
   connectivityState,
 } from '@grpc/grpc-js';
+import { withoutIpServerName } from '../../io/tls/grpc-server-name.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { OwnerCache } from './owner-cache.ts';
 import { CLUSTER_CHANNEL_OPTIONS } from './cluster-resolver.ts';
@@ -29,7 +30,7 @@ export class OwnerChannels {
 
   constructor(owners: OwnerCache, credentials: ChannelCredentials, options: ChannelOptions) {
     this.#owners = owners;
-    this.#credentials = credentials;
+    this.#credentials = withoutIpServerName(credentials);
     this.#options = { ...CLUSTER_CHANNEL_OPTIONS, ...options };
   }
 

@@ -16,6 +16,7 @@ import {
 import type { Random } from '../../base/random.ts';
 import { grpcEnd, grpcRequest } from '../../servers/routing/grpc-trace.ts';
 import { RequestTrace, type WaitCause } from '../../servers/routing/request-trace.ts';
+import { describeThrown } from '../../servers/routing/route-error.ts';
 import {
   HEADER_MAP,
   HEADER_REDIRECT,
@@ -73,6 +74,7 @@ interface Message {
 const HELD_BYTES_MAX = 1024 * 1024;
 /** Longest wait for a channel to connect; a change of the cluster ends it earlier. */
 const CONNECT_MS = 3_000;
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class ShardCall implements Call {
   readonly #host: ShardCallHost;
@@ -178,8 +180,9 @@ export class ShardCall implements Call {
   /** Waits for the first message, which names the shard, up to the deadline. */
   #expectKey(): void {
     const leftMs = this.#leftMs();
-    if (leftMs === Number.POSITIVE_INFINITY) return;
-    this.#why = 'its first message never came';
+    // A timer with a longer delay would fire at once.
+    if (leftMs > TIMER_MS_MAX) return;
+    this.#why = 'its first message never arrived';
     const timer = setTimeout(() => this.#refuseLate(), Math.max(0, leftMs));
     this.#endWait = () => clearTimeout(timer);
   }
@@ -201,17 +204,27 @@ export class ShardCall implements Call {
       target = this.#host.owners.choose(this.#shardOf);
     } catch (error) {
       // The error comes from the key or the `shardOf` of the caller.
-      const details = error instanceof Error ? error.message : String(error);
-      return this.#end({ code: Status.INVALID_ARGUMENT, details, metadata: new Metadata() });
+      return this.#end({ code: Status.INVALID_ARGUMENT, details: describeThrown(error), metadata: new Metadata() });
     }
     if ('why' in target) return this.#wait(target.why, target.reason);
-    const channel = this.#host.channels.ready(target.address);
-    if (channel === undefined) this.#connect(target);
-    else this.#send(target, channel);
+    try {
+      const channel = this.#host.channels.ready(target.address);
+      if (channel === undefined) this.#connect(target);
+      else this.#send(target, channel);
+    } catch (error) {
+      // For example invalid channel options. After a wait this runs in a timer, where nobody could catch it.
+      this.#endAttempt();
+      this.#inner = undefined;
+      this.#end({
+        code: Status.INTERNAL,
+        details: `failed to send: ${describeThrown(error)}`,
+        metadata: new Metadata(),
+      });
+    }
   }
 
   #connect(target: Target): void {
-    const why = `${target.node} does not answer at ${target.address}`;
+    const why = `${target.node} is not responding at ${target.address}`;
     const endConnect = this.#host.channels.connect(target.address, (isReady) => {
       this.#endWait();
       if (isReady) return this.#choose();
@@ -252,7 +265,7 @@ export class ShardCall implements Call {
     const remove = this.#host.queue.add(Math.min(ms, leftMs), again);
     if (remove === undefined) {
       this.#host.counts.refused += 1;
-      const details = `too many calls wait for an owner; this one since ${why}`;
+      const details = `too many calls are waiting for an owner; this call had to wait because ${why}`;
       this.#end({ code: Status.RESOURCE_EXHAUSTED, details, metadata: new Metadata() });
       return false;
     }
@@ -375,7 +388,7 @@ export class ShardCall implements Call {
     this.#redirects = isNews ? this.#redirects + 1 : 0;
     if (isNews && this.#redirects <= REDIRECTS_AT_ONCE_MAX) return this.#choose();
     this.#redirects = 0;
-    this.#wait(`the node that was asked refused: ${why}`, why);
+    this.#wait(`the target node refused the request: ${why}`, why);
   }
 
   #end(status: StatusObject): void {

@@ -25,27 +25,36 @@ import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shar
 export type RequestShard = (request: unknown, shardCount: number) => number;
 
 export interface ShardCallsOptions {
+  /** The source of the cluster's members and shard map, such as a `ClusterReader`. */
   readonly source: ClusterSource;
-  /** The published name of the service, with or without `ep.`. */
+  /** The name under which the service is published, with or without `ep.`. */
   readonly endpoint: string;
+  /** The gRPC credentials for the channels to the nodes. */
   readonly credentials: ChannelCredentials;
   /**
-   * How to find the shard from the first or only message, by full method name `/package.Service/Method`. Calls of other methods go to any node,
-   * unless their metadata names a shard (`funknode-shard`).
+   * Functions that find the shard from a call's first message, by full method name (`/package.Service/Method`). Calls
+   * of other methods go to any node, unless their metadata names a shard in `funknode-shard`. Default: none.
    */
   readonly shardOf?: Readonly<Record<string, RequestShard>>;
-  /** The zone of this program: calls that any node can serve go to nodes with the tag `zone` of this value, as long as these are not busy. */
+  /**
+   * The zone of this program. Requests that any node can serve go to nodes whose `zone` tag has this value, unless
+   * those are busy. Default: no preference.
+   */
   readonly zone?: string;
-  /** Ask nodes to redirect requests to the owner instead of forwarding them. Default false. */
+  /** Asks nodes to redirect requests to the owner instead of forwarding them. Default: false. */
   readonly redirect?: boolean;
-  /** Methods that may be repeated after a broken connection, although the first attempt may have taken effect. Default: none. */
+  /**
+   * The methods that may be retried after a broken connection, although the first attempt may have taken effect.
+   * Default: none.
+   */
   readonly idempotent?: readonly string[];
-  /** Calls that may wait for an owner at one time; one more is refused with RESOURCE_EXHAUSTED. Default 1,000. */
+  /** The maximum number of calls that wait for an owner. Further calls fail with RESOURCE_EXHAUSTED. Default: 1,000. */
   readonly queuedMax?: number;
-  /** How long a call waits for an owner that can be reached, in milliseconds, if its deadline is not before that. Default 10,000. */
+  /** How long a call waits for a reachable owner, in milliseconds, unless its deadline is earlier. Default: 10,000. */
   readonly patienceMs?: number;
-  /** Options of the channels to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
+  /** The gRPC options of the channels to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
   readonly channelOptions?: ChannelOptions;
+  /** The source of randomness for the jitter of retries. */
   readonly random: Random;
 }
 
@@ -91,7 +100,12 @@ export class ShardCalls implements Disposable {
    * Options for the constructor of a client, whose address and credentials are then ignored. Own `interceptors` come before ours. Interceptors of a
    * single call replace all of these, and the key is not found.
    */
-  clientOptions(own: { readonly interceptors?: readonly Interceptor[] } = {}): ClientOptions {
+  clientOptions(
+    own: {
+      /** Your own interceptors, which run before the routing interceptor. Default: none. */
+      readonly interceptors?: readonly Interceptor[];
+    } = {},
+  ): ClientOptions {
     return { channelOverride: this.#channel, interceptors: [...(own.interceptors ?? []), this.#interceptor] };
   }
 
@@ -177,6 +191,7 @@ class ShardChannel implements ChannelInterface {
     const untilMs = Math.min(leftMsUntil(deadline), 2 ** 31 - 1);
     const end = (error?: Error): void => {
       clearTimeout(timer);
+      clearImmediate(first);
       unsubscribe();
       settled(error);
     };
@@ -185,7 +200,7 @@ class ShardChannel implements ChannelInterface {
       if (this.getConnectivityState() !== current) end();
     };
     const unsubscribe = this.#source.subscribe(look);
-    setImmediate(look);
+    const first = setImmediate(look);
   }
 
   getChannelzRef(): ReturnType<ChannelInterface['getChannelzRef']> {

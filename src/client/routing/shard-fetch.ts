@@ -28,33 +28,38 @@ export class NoOwnerError extends FunkError {
 }
 
 export interface ShardFetchOptions {
+  /** The source of the cluster's members and shard map, such as a `ClusterReader`. */
   readonly source: ClusterSource;
-  /** The published name of the service, with or without `ep.`. */
+  /** The name under which the service is published, with or without `ep.`. */
   readonly endpoint: string;
-  /** Protocol of the endpoints. Default `http`. */
+  /** The protocol that the endpoints speak. Default: `http`. */
   readonly protocol?: 'http' | 'https';
-  /** The zone of this program: requests that any node can serve go to nodes with the tag `zone` of this value, as long as these are not busy. */
+  /**
+   * The zone of this program. Requests that any node can serve go to nodes whose `zone` tag has this value, unless
+   * those are busy. Default: no preference.
+   */
   readonly zone?: string;
-  /** Ask nodes to redirect requests to the owner instead of forwarding them. Default false. */
+  /** Asks nodes to redirect requests to the owner instead of forwarding them. Default: false. */
   readonly redirect?: boolean;
-  /** Requests that may wait for an owner at one time. Default 1,000. */
+  /** The maximum number of requests that wait for an owner. Default: 1,000. */
   readonly queuedMax?: number;
-  /** How long a request waits for an owner that can be reached, in milliseconds. Default 10,000. */
+  /** How long a request waits for a reachable owner, in milliseconds. Default: 10,000. */
   readonly patienceMs?: number;
-  /** Default: the global `fetch`. */
+  /** The function that sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
+  /** The source of randomness for the jitter of retries. */
   readonly random: Random;
 }
 
 export interface ShardRequest extends Omit<RequestInit, 'redirect'> {
   /**
-   * Returns the shard, by the same function as in the service: `(count) => shardOfString(user, count)`. Without it, the request goes to any node,
-   * in turn.
+   * Returns the shard, using the same function as the service: `(count) => shardOfString(user, count)`. Default: none,
+   * and requests go to the nodes in turn.
    */
   readonly shardOf?: ShardOf;
   /**
-   * Whether it may be repeated after a broken connection, although the first attempt may have taken effect. Default: true for GET, HEAD, OPTIONS,
-   * PUT and DELETE.
+   * Whether the request may be retried after a broken connection, although the first attempt may have taken effect.
+   * Default: true for GET, HEAD, OPTIONS, PUT and DELETE.
    */
   readonly isIdempotent?: boolean;
 }
@@ -78,6 +83,13 @@ const NEVER_SENT: readonly string[] = [
   'EAI_AGAIN',
   'ETIMEDOUT',
   'UND_ERR_CONNECT_TIMEOUT',
+];
+/** Error codes of requests and responses that `fetch` refuses, whichever node it calls. */
+const INVALID: readonly string[] = [
+  'UND_ERR_INVALID_ARG',
+  'UND_ERR_NOT_SUPPORTED',
+  'UND_ERR_REQ_CONTENT_LENGTH_MISMATCH',
+  'UND_ERR_HEADERS_OVERFLOW',
 ];
 
 export class ShardFetch {
@@ -120,7 +132,7 @@ export class ShardFetch {
 
   async #fetch(path: string, request: ShardRequest, trace: RequestTrace | undefined): Promise<Response> {
     const { shardOf, isIdempotent, signal } = request;
-    const canRepeat = !(request.body instanceof ReadableStream);
+    const canRepeat = !isStream(request.body);
     const giveUpAt = performance.now() + (this.#options.patienceMs ?? PATIENCE_MS);
     let redirects = 0;
     for (let failures = 1; ; failures++) {
@@ -135,12 +147,13 @@ export class ShardFetch {
               isIdempotent: isIdempotent ?? isSafeMethod(request),
               trace,
             });
-      if (outcome instanceof Response) return outcome;
+      // Not `instanceof`: a `fetch` from a package has its own class of responses.
+      if (!('why' in outcome)) return outcome;
       redirects = outcome.isNews ? redirects + 1 : 0;
       if (outcome.isNews && redirects <= REDIRECTS_AT_ONCE_MAX) continue;
       redirects = 0;
       const leftMs = giveUpAt - performance.now();
-      if (leftMs <= 0) throw new NoOwnerError(`never answered: ${outcome.why}`);
+      if (leftMs <= 0) throw new NoOwnerError(`no response: ${outcome.why}`);
       trace?.waits(outcome.reason);
       await this.#wait(Math.min(leftMs, pauseMs(failures, this.#options.random.next())), outcome.why, signal);
     }
@@ -158,7 +171,7 @@ export class ShardFetch {
   ): Promise<Response | Failure> {
     const { trace } = how;
     const { shardOf: _shardOf, isIdempotent: _isIdempotent, ...init } = how.request;
-    const url = new URL(path, `${this.#options.protocol ?? 'http'}://${target.address}`);
+    const url = new URL(`${this.#options.protocol ?? 'http'}://${target.address}${requestTarget(path)}`);
     // A `fetch` of one's own has its own limits, and perhaps no sockets.
     if (this.#options.fetch === undefined && !(await this.#listening.isThere(target.endpoint))) {
       return this.#nobodyAt(target);
@@ -175,6 +188,7 @@ export class ShardFetch {
       init.signal?.throwIfAborted();
       const isUnsent = NEVER_SENT.includes(codeOf(error));
       if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
+      if (!isUnsent && (INVALID.includes(codeOf(error)) || isInvalid(url, init))) throw error;
       trace?.isRefused('unreachable', { owner: target.node });
       return this.#nobodyAt(target);
     } finally {
@@ -183,7 +197,8 @@ export class ShardFetch {
     this.#listening.onAnswer(target.address);
     const answer = answerOf(response);
     const isNews = this.#owners.learn(target, answer);
-    const { reason } = answer;
+    // On a successful response the header is one that the application has copied from elsewhere.
+    const reason = response.status >= 400 ? answer.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
     if (!how.canRepeat || !(isUnseen(reason) || isLost)) {
       trace?.isAnsweredBy(answer);
@@ -191,15 +206,15 @@ export class ShardFetch {
     }
     trace?.isRefused(reason, { owner: target.node });
     this.#owners.shun(target);
-    // An unread body would block the connection.
-    await response.body?.cancel();
-    return { why: `the node that was asked refused: ${reason}`, reason, isNews };
+    // An unread body would block the connection. One that broke off is no reason to fail the request.
+    await response.body?.cancel().catch(() => undefined);
+    return { why: `the target node refused the request: ${reason}`, reason, isNews };
   }
 
   #nobodyAt(target: Target): Failure {
     this.#owners.forget(target);
     this.#owners.shun(target);
-    return { why: `${target.node} does not answer at ${target.address}`, reason: 'unreachable', isNews: false };
+    return { why: `${target.node} is not responding at ${target.address}`, reason: 'unreachable', isNews: false };
   }
 
   #traced(path: string, { method = 'GET' }: ShardRequest): TracedRequest {
@@ -225,7 +240,7 @@ export class ShardFetch {
         resolve();
       });
       if (leave === undefined) {
-        reject(new NoOwnerError(`too many requests wait for an owner; this one since ${why}`));
+        reject(new NoOwnerError(`too many requests are waiting for an owner; this request had to wait because ${why}`));
         return;
       }
       const onAbort = (): void => {
@@ -241,11 +256,32 @@ function isSafeMethod({ method = 'GET' }: ShardRequest): boolean {
   return IDEMPOTENT.includes(method.toUpperCase());
 }
 
-/** `fetch` wraps the error of the system. */
+/** `path` never chooses the host, although it would as a relative URL that begins with `//` or a scheme. */
+function requestTarget(path: string): string {
+  const rest = String(path).replace(/^https?:\/\/[^/?#]*/i, '');
+  return rest.startsWith('/') ? rest : `/${rest}`;
+}
+
+/** Streams of the web and of Node.js, and generators: a second attempt would send only what the first has left. */
+function isStream(body: unknown): boolean {
+  return typeof body === 'object' && body !== null && Symbol.asyncIterator in body;
+}
+
+/** For example a GET with a body. `fetch` rejects it with a TypeError, as it does for a network error. */
+function isInvalid(url: URL, init: RequestInit): boolean {
+  try {
+    new Request(url, init);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+/** `fetch` wraps the error of the system. Under Jest its errors come from another realm, so `instanceof` would not recognize them. */
 function codeOf(error: unknown): string {
-  const cause = error instanceof Error ? (error.cause ?? error) : error;
-  const first = cause instanceof AggregateError ? cause.errors[0] : cause;
-  return String((first as { readonly code?: unknown } | undefined)?.code ?? '');
+  type Thrown = { readonly cause?: Thrown; readonly errors?: readonly Thrown[]; readonly code?: unknown } | undefined;
+  const cause = (error as Thrown)?.cause ?? (error as Thrown);
+  return String((cause?.errors?.[0] ?? cause)?.code ?? '');
 }
 
 function answerOf(response: Response): RouteAnswer {

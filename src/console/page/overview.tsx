@@ -82,7 +82,8 @@ function Recent(): JSX.Element | null {
 function Advice({ finding: { advice, forMs } }: { readonly finding: Finding }): JSX.Element {
   const { heardAt } = useKnown();
   const age = useSinceHeard(heardAt);
-  const [text, command] = advice.split(/: (?=funkctl )/);
+  // A name in the command may contain the separator, too.
+  const [text, command] = advice.split(/: (funkctl .*)/s);
   return (
     <span class="advice">
       {forMs !== undefined && <span class="since">For {ageText(forMs + age)}. </span>}

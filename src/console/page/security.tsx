@@ -8,6 +8,7 @@ import { ask } from './calls.ts';
 import { useKnown } from './hooks.ts';
 import { PresentAlone } from './present-alone.tsx';
 import { CertificateList, ONCE, ToldList, UserList } from './security-lists.tsx';
+import { shellOperand } from '../../model/printed-text.ts';
 
 export function SecurityView(): JSX.Element | null {
   const { caller, picture } = useKnown();
@@ -72,7 +73,7 @@ function revokeAction({ id }: Token): Action {
     name: 'Revoke',
     right: 'admin',
     text: `Nobody can join or log in by the token ${id} any more. Who has a certificate by it keeps that.`,
-    command: `funkctl token revoke ${id}`,
+    command: `funkctl token revoke ${shellOperand(id)}`,
     method: 'funk.v1.Security/RevokeTokens',
     request: { id },
   };

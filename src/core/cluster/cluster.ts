@@ -8,7 +8,7 @@
  * Invariants: a turn never calls itself; entries are applied in log order in the turn that brought them; each request gets exactly one
  * reply; no shard is served without a lease. The parts are in `context.ts`, the node's state is derived in `health/node-state.ts`.
  */
-import { unreachable } from '../../base/assert.ts';
+import { InvariantError, unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { type ClusterId, type LogIndex, type MemberId, memberId, type NodeId, type ShardId } from '../../model/ids.ts';
@@ -29,7 +29,9 @@ import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { makeStats, makeView, shardMapStatus } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
-export { copyOfLog, forcedState, logOfCopy, type RecoveredState, recoveredState } from './replica/recovered-state.ts';
+export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
+export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
+export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
 export { creationIn } from './replica/replicated-state.ts';
 
 /** While nothing but routine goes on, the parts look at each other this rarely: what the mere passing of time changes shows so much later. */
@@ -58,6 +60,7 @@ export class Cluster {
    * once for all of it. Returns the next deadline.
    */
   turn(inputs: readonly ClusterInput[], now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
+    this.#context.ownMember.kv.beginTurn(now);
     for (const input of inputs) this.#onInput(input, now, effects);
     if (!this.#isStarted) return Number.POSITIVE_INFINITY;
     this.#actOnDeadlines(now, effects);
@@ -206,7 +209,7 @@ export class Cluster {
   // Inputs.
 
   #onInput(input: ClusterInput, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { gossip, livenessWatch, ownMember, peers, clusterIdentity } = this.#context;
+    const { gossip, ownMember, peers, clusterIdentity } = this.#context;
     const { replica, shardingDriver, kv } = ownMember;
     if (!isRoutine(input)) this.#context.hasChanged = true;
     switch (input.kind) {
@@ -214,12 +217,11 @@ export class Cluster {
         this.#start(input, now, effects);
         return;
       case 'datagram':
-        if (input.channel === 'gossip') gossip.step(input, now, effects);
-        else livenessWatch.step(input, now, effects);
+      case 'streamBytes':
+        this.#onPacket(input, now, effects);
         return;
       case 'streamAccepted':
       case 'streamOpened':
-      case 'streamBytes':
       case 'streamClosed':
       case 'portAsked':
       case 'keyringSaved':
@@ -283,6 +285,29 @@ export class Cluster {
     }
   }
 
+  /** Gossip and liveness tolerate lost packets, so an error drops only this one, unless it has broken an invariant. */
+  #onPacket(
+    input: Extract<ClusterInput, { kind: 'datagram' | 'streamBytes' }>,
+    now: MonotonicMs,
+    effects: ClusterEffect[],
+  ): void {
+    const { gossip, livenessWatch } = this.#context;
+    const isLiveness = input.kind === 'datagram' && input.channel !== 'gossip';
+    try {
+      if (isLiveness) livenessWatch.step(input, now, effects);
+      else gossip.step(input, now, effects);
+    } catch (error) {
+      if (error instanceof InvariantError) throw error;
+      this.#context.check();
+      effects.push({
+        kind: 'failure',
+        entryPoint: isLiveness ? 'liveness' : 'gossip',
+        operation: 'handling a packet',
+        error,
+      });
+    }
+  }
+
   #onStorage(input: StorageInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, clusterJoin, diskSpace, ownMember } = this.#context;
     const { replica } = ownMember;
@@ -295,7 +320,9 @@ export class Cluster {
         replica.step(input, now, effects);
         effects.push({
           kind: 'stop',
-          reason: `the log in ${folder} could not be written (${input.reason}), so nobody knows what the disk holds: check it and its free space, then start this node again`,
+          reason:
+            `failed to write the log in ${folder} (${input.reason}), so the state on disk is ` +
+            'unknown: check the disk and its free space, then restart this node',
           exitCode: 74,
         });
         return;
@@ -305,7 +332,8 @@ export class Cluster {
       case 'snapshotRefused':
         replica.onSnapshotRefused();
         warn(
-          `no snapshot was written to ${folder} (${input.reason}): the log there grows until one is. The node tries again by itself; free disk space, or check the disk`,
+          `failed to write a snapshot to ${folder} (${input.reason}): the log keeps growing until a snapshot ` +
+            'succeeds. The node retries automatically; free disk space, or check the disk',
           effects,
         );
         return;
@@ -315,7 +343,8 @@ export class Cluster {
       case 'installRefused':
         replica.onInstallRefused(now, effects);
         warn(
-          `the snapshot from the leader was not written to ${folder} (${input.reason}): this node lags behind until one is. The leader sends it again; free disk space, or check the disk`,
+          `failed to write the leader's snapshot to ${folder} (${input.reason}): this node lags behind until ` +
+            'the write succeeds. The leader will resend it; free disk space, or check the disk',
           effects,
         );
         return;
@@ -359,9 +388,10 @@ export class Cluster {
     if (this.#isFollowing) this.#follow(now, effects);
     this.#context.diskSpace.evaluate(now, effects);
     if (gracefulLeave.phase === undefined) this.#context.leaderHealth.evaluate(now, effects);
-    const { replica, shardingDriver, autopilot, permits, pauses, features, self } = this.#context.ownMember;
+    const { replica, shardingDriver, autopilot, size, permits, pauses, features, self } = this.#context.ownMember;
     features.evaluate(effects);
     autopilot.tick(now, effects);
+    size.evaluate(effects);
     permits.tick(now, effects);
     pauses.evaluate(now, effects);
     shardingDriver.refresh(now, effects);

@@ -45,16 +45,20 @@ export interface ClusterConfig {
   readonly creation: CreationMode;
   /** The searches for other nodes that will run; none when it is not given. */
   readonly seekers?: Seekers;
-  /** Nodes become voters by themselves, and give up their vote when they stop. */
+  /** Nodes become voters automatically, and spare nodes take over the votes of nodes that stop. */
   readonly isAutoJoin: boolean;
   /** Voters to grow to: 1, 3, 5 or 7. */
   readonly votersWanted: number;
+  /** The minimum number of voters that this node's options declare; undefined if they declare none. */
+  readonly votersMin?: number | undefined;
   /** From -100 to 100: a voter of a higher priority is preferred as leader. */
   readonly leaderPriority: number;
   /** False with `--no-shards`. */
   readonly ownsShards: boolean;
   /** The data directory is locked by this process (O-13); false in memory. */
   readonly isDirectoryLocked: boolean;
+  /** Other nodes on this machine can run this voter from its directory after it has stopped (raft.md 9.7). */
+  readonly hasStandIns?: boolean;
   /** The application is asked before shards are released. */
   readonly hasReleaseHook: boolean;
   /** The application is told which shards it gets. Without this hook, state that former owners send is dropped. */
@@ -72,6 +76,8 @@ export interface ClusterConfig {
   readonly hasLeaseReads?: boolean;
   /** As the leader, this node refuses writes that would make keys and values larger. Default: the limit of the store itself. */
   readonly quotaBytes?: number | undefined;
+  /** The most keys that this node returns in one result, and the most leases that it grants as the leader. Default: 1,000,000. */
+  readonly resultKeysMax?: number;
   /** How long a request for keys and values waits for a leader. Default: 4 s, longer than two elections. */
   readonly requestPatienceMs?: number;
   /** Set when a standalone etcd keeps the log; then no node votes. */

@@ -25,7 +25,7 @@ export function refusal(code: ClusterRefusal, reason: string, leader?: NodeId): 
   return { kind: 'refused', code, reason, leader };
 }
 
-const LEADER_CHANGED = 'the leader changed meanwhile: the request may have been carried out or not';
+const LEADER_CHANGED = 'the leader changed: the request may or may not have taken effect';
 
 /** Of a proposal that was not committed. */
 export function failureOf(outcome: RaftOutcome): ClusterOutcome {

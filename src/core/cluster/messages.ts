@@ -1,4 +1,5 @@
 /** Inputs, effects, requests and outcomes of a node: what the runtime tells it, and what it asks of the runtime. */
+import type { EntryPoint } from '../../model/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
 import type { AgreedCopy } from '../../model/backup.ts';
@@ -204,6 +205,8 @@ export type ClusterEffect =
   | { readonly kind: 'kvWatched'; readonly outputs: readonly WatchOutput[] }
   | { readonly kind: 'storeAnswers'; readonly answers: readonly StoreOutcome[] }
   | { readonly kind: 'notify'; readonly event: NodeEvent }
+  /** An unexpected error failed one packet or request; the runtime logs and counts it. */
+  | { readonly kind: 'failure'; readonly entryPoint: EntryPoint; readonly operation: string; readonly error: unknown }
   | { readonly kind: 'stop'; readonly reason: string; readonly exitCode: number };
 
 export type ClusterOutcome =

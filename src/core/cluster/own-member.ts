@@ -6,29 +6,42 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import type { ClusterClaim } from '../../model/cluster-claim.ts';
 import { type Boot, type ClusterId, dataIdOf, type LogIndex, type MemberId, type RequestId } from '../../model/ids.ts';
 import type { Entry } from '../../model/log.ts';
-import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_FEATURES, TAG_REMOVED, TAG_YIELDS } from '../../model/tags.ts';
+import {
+  TAG_CLUSTER_ID,
+  TAG_DATA_ID,
+  TAG_FEATURES,
+  TAG_MIN_VOTERS,
+  TAG_REMOVED,
+  TAG_YIELDS,
+} from '../../model/tags.ts';
 import type { RaftEvent, RaftOutcome } from '../raft/messages.ts';
 import { Sharding } from '../sharding/sharding.ts';
 import type { ClusterContext } from './context.ts';
+import { warn } from './effects.ts';
 import { KvService } from './kv/kv-service.ts';
 import { KvWatches } from './kv/kv-watches.ts';
 import type { ClusterEffect } from './messages.ts';
 import { Features } from './replica/features.ts';
+import { NumberRecords } from './replica/number-records.ts';
 import { Replica } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
 import { ShardingDriver } from './shards/sharding-driver.ts';
 import { Autopilot } from './voters/autopilot.ts';
+import { ClusterSize } from './voters/cluster-size.ts';
 import { Pauses } from './voters/pauses.ts';
 import { RestartPermits } from './voters/restart-permits.ts';
 
 const DATA_LOST =
-  'this node may have forgotten votes and entries that it confirmed. Set its data aside with "funknode recover rejoin" and start it again as a new member';
+  'this node may have lost votes and entries that it acknowledged. ' +
+  'Set its data aside with "funknode recover rejoin" and restart it as a new member';
 
 export class OwnMember {
   readonly self: MemberId;
   readonly replica: Replica;
   readonly features: Features;
+  readonly records: NumberRecords;
   readonly autopilot: Autopilot;
+  readonly size: ClusterSize;
   readonly permits: RestartPermits;
   readonly pauses: Pauses;
   readonly kv: KvService;
@@ -41,7 +54,9 @@ export class OwnMember {
     this.self = self;
     this.replica = new Replica(context);
     this.features = new Features(context);
+    this.records = new NumberRecords(context);
     this.autopilot = new Autopilot(context);
+    this.size = new ClusterSize(context);
     this.permits = new RestartPermits(context);
     this.pauses = new Pauses(context);
     this.kv = new KvService(context);
@@ -83,6 +98,7 @@ export class OwnMember {
       [TAG_YIELDS, this.replica.yieldsTo],
       [TAG_REMOVED, this.replica.state.hasRemoved(this.self) ? 'yes' : undefined],
       [TAG_FEATURES, reads === 0 ? undefined : String(reads)],
+      [TAG_MIN_VOTERS, this.#context.config.votersMin?.toString()],
     ]);
   }
 
@@ -119,6 +135,7 @@ export class OwnMember {
       this.permits.onRoleChanged(event.kind === 'becameLeader', now, effects);
       this.#context.shardHolds.onRoleChanged();
     } else if (event.kind === 'learnerCaughtUp') this.autopilot.onLearnerCaughtUp(event.member, now);
+    else if (event.kind === 'commitStalled') warn(`this node is stepping down as leader: ${event.reason}`, effects);
     else if (event.kind === 'dataLost')
       effects.push({ kind: 'stop', reason: `${event.reason}: ${DATA_LOST}`, exitCode: 65 });
     else if (event.kind === 'configurationChanged') this.autopilot.onConfiguration(event, now, effects);

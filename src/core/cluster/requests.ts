@@ -23,7 +23,8 @@ import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.t
 import type { StateCopy } from './replica/snapshots.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
-const NOTHING_TO_COPY = 'this node has no cluster state to copy: it only gossips, or has not joined a cluster yet';
+const NOTHING_TO_COPY =
+  'this node has no cluster state to copy: it is a gossip-only node, or has not joined a cluster yet';
 /** Tags by which others recognise and reach this node: callers cannot change them. */
 const OWN_TAGS: readonly string[] = [
   TAG_SET,
@@ -70,6 +71,7 @@ export class Requests {
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       this.#context.check();
+      effects.push({ kind: 'failure', entryPoint: 'other', operation: `the request "${request.kind}"`, error });
       const reason = `the request "${request.kind}" failed: ${String(error)}`;
       reply(requestId, refusal('REFUSED', reason), effects);
     }
@@ -156,11 +158,11 @@ export class Requests {
       done(refusal('REFUSED', hasYieldedTo(replica.yieldsTo)), now, effects);
     } else if (!replica.isLeader) {
       const { leader } = replica.knownLeader(self, now);
-      done(refusal('NOT_LEADER', 'this node does not lead', leader), now, effects);
+      done(refusal('NOT_LEADER', 'this node is not the leader', leader), now, effects);
     } else if (request.kind === 'planShards') {
       done(this.#whatIf(request.question, now), now, effects);
     } else if (request.kind !== 'stepDown' && replica.isShortOfDiskSpace) {
-      const reason = 'the disk of the leader is full: free space on it, or make another node the leader';
+      const reason = "the leader's disk is full: free disk space, or transfer leadership to another node";
       done(refusal('STORAGE_FULL', reason), now, effects);
     } else if (request.kind === 'addNode') autopilot.addNode(request.node, done, now, effects);
     else if (request.kind === 'removeNode') autopilot.removeNode(request.node, done, now, effects);
@@ -175,7 +177,7 @@ export class Requests {
     const { replica } = this.#context.ownMember;
     const target = replica.configuration.voters.find((voter) => nodeIdOf(voter) === to);
     if (to !== undefined && target === undefined) {
-      reply(requestId, refusal('UNKNOWN_NODE', 'it is no voter'), effects);
+      reply(requestId, refusal('UNKNOWN_NODE', 'it is not a voter'), effects);
       return;
     }
     this.#transfers.add(requestId);
@@ -214,10 +216,7 @@ export class Requests {
       const isOurs = settings.version >= index;
       const outcome: ClusterOutcome = isOurs
         ? { kind: 'shardSettings', settings }
-        : refusal(
-            'REFUSED',
-            'the settings were changed at the same time by another request: look at them, and try again',
-          );
+        : refusal('REFUSED', 'the settings were changed concurrently by another request: review them and try again');
       reply(requestId, outcome, effects);
     }
   }

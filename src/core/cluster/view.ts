@@ -32,6 +32,8 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     leader: known.leader,
     members: serf.members().map((member) => viewOf(member, configuration, context, now)),
     configuration,
+    minVoters: ownMember.size.agreedVotersMin,
+    shrunkFrom: ownMember.size.shrunkFrom,
     commitIndex: replica.raft?.commitIndex ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
     // A cluster that has yielded to another owns nothing: no client is sent to its nodes.

@@ -22,7 +22,7 @@ export class EtcdRequests {
   #store: number | undefined;
   #wentBack: string | undefined;
   readonly #refusals: Map<Refusable, string> = new Map();
-  #failure = 'no answer yet';
+  #failure = 'no response yet';
 
   /** When etcd answered last. */
   get heardAt(): MonotonicMs {
@@ -60,7 +60,7 @@ export class EtcdRequests {
     if (answer.kind === 'range' || answer.kind === 'txn') {
       const { revision, store } = answer;
       this.#store ??= store;
-      if (store !== this.#store) this.#wentBack ??= 'another etcd cluster answers than before';
+      if (store !== this.#store) this.#wentBack ??= 'the response came from a different etcd cluster than before';
       if (open !== undefined && revision < open.atLeast)
         this.#wentBack ??= `etcd went back from revision ${open.atLeast} to ${revision}`;
       this.#note(revision);

@@ -27,12 +27,16 @@ import { EtcdRequests } from './etcd-requests.ts';
 import { LeaderAddress } from './leader-address.ts';
 import { LeaderElection } from './leader-election.ts';
 
+export { decodeEntry, decodeImageHeader, encodeImageHeader, encodeIndex } from './key-layout.ts';
+export { IMAGE_PIECE_BYTES, KeyLayout } from './key-layout.ts';
+
 /** A leader stays known for its lease and this time without an answer of etcd: one poll of `LogTail`, and an election within etcd. */
 const SILENT_MS = 2_500;
 /** Time in which another node should become leader after a transfer. */
 const TRANSFER_MS = 5_000;
 const ADVICE =
-  'Only nodes may write there, and etcd must not be restored from older data. To begin anew, stop all nodes and delete what is below the prefix';
+  'Only funknode may write under this prefix. After restoring etcd, stop all nodes and start one with ' +
+  '--force-new-cluster. To start without the data, stop all nodes and delete the keys under the prefix';
 const NO_VOTERS = 'this cluster uses a standalone etcd instead of Raft: it has no voters to change';
 
 interface Transfer {
@@ -245,9 +249,9 @@ export class EtcdLog implements RaftReadings {
     this.#tail.tick(now, effects);
     this.#ownAddress?.tick(now, effects);
     if (this.#leadership !== undefined && now >= this.#election.until)
-      this.#stepDown('etcd has not confirmed the leadership in time', now, effects);
+      this.#stepDown('etcd did not confirm leadership in time', now, effects);
     else if (this.#leadership !== undefined && !this.#config.mayLead())
-      this.#stepDown('this node is not allowed to lead any more', now, effects);
+      this.#stepDown('this node is no longer allowed to be the leader', now, effects);
     this.#election.tick(now, effects);
     this.#leadership?.writer.tick(now, effects);
     this.#isHeard = now - this.#requests.heardAt <= this.#silentMs;
@@ -296,7 +300,7 @@ export class EtcdLog implements RaftReadings {
   }
 
   #onImage(lastLog: LogId, bytes: Uint8Array, effects: EtcdLogEffect[]): void {
-    if (this.#clusterId === undefined) return this.#break('there is an image of the state but no cluster id', effects);
+    if (this.#clusterId === undefined) return this.#break('there is a state image but no cluster id', effects);
     this.#commitIndex = lastLog.index;
     const configuration = EMPTY_CONFIGURATION;
     const meta = { clusterId: this.#clusterId, lastLog, configuration, configurationIndex: NO_INDEX };
@@ -310,7 +314,7 @@ export class EtcdLog implements RaftReadings {
     if (leadership === undefined) return;
     for (const entry of entries) {
       if (entry.term !== leadership.term) {
-        this.#stepDown('another node writes the log', now, effects);
+        this.#stepDown('another node is writing the log', now, effects);
         return;
       }
       const requestId = leadership.writer.onAgreed(entry);
@@ -351,7 +355,7 @@ export class EtcdLog implements RaftReadings {
       {
         layout: this.#layout,
         requests: this.#requests,
-        onDeposed: (at, out) => this.#stepDown('another node leads', at, out),
+        onDeposed: (at, out) => this.#stepDown('another node is the leader', at, out),
       },
     );
     this.#creates = creates;
@@ -388,9 +392,9 @@ export class EtcdLog implements RaftReadings {
     const leadership = this.#leadership;
     if (leadership === undefined) return this.#refuse(requestId, 'NOT_LEADER', 'this node is not the leader', effects);
     if (leadership.writer.isFull)
-      return this.#refuse(requestId, 'BUSY', 'too many entries wait for etcd: try again later', effects);
+      return this.#refuse(requestId, 'BUSY', 'too many entries are waiting for etcd: try again later', effects);
     if (items.some((item) => item.length > ETCD_COMMAND_BYTES_MAX)) {
-      const reason = `with a standalone etcd a command may have at most ${ETCD_COMMAND_BYTES_MAX} bytes`;
+      const reason = `with a standalone etcd, a command must not exceed ${ETCD_COMMAND_BYTES_MAX} bytes`;
       return this.#refuse(requestId, 'TOO_LARGE', reason, effects);
     }
     this.#counters.proposals += 1;
@@ -415,7 +419,7 @@ export class EtcdLog implements RaftReadings {
       return;
     }
     this.#transfers.push({ requestId, deadline: now + TRANSFER_MS });
-    this.#stepDown('leadership was given away', now, effects);
+    this.#stepDown('leadership was transferred', now, effects);
   }
 
   #settleTransfers(now: MonotonicMs, effects: EtcdLogEffect[]): void {
@@ -463,7 +467,7 @@ export class EtcdLog implements RaftReadings {
 
   #break(reason: string, effects: EtcdLogEffect[]): void {
     const { where, prefix } = this.#config;
-    effects.push({ kind: 'stop', reason: `etcd at ${where}, below ${prefix}: ${reason}. ${ADVICE}` });
+    effects.push({ kind: 'stop', reason: `etcd at ${where}, prefix ${prefix}: ${reason}. ${ADVICE}` });
     this.#isStopped = true;
   }
 

@@ -196,8 +196,7 @@ export class LogTail {
       const all = [...pieces, ...answer.kvs.map((kv) => kv.value)];
       if (answer.kvs.length > 0 && all.length < header.pieces) return this.#readImage(header, all, reading, out);
       const bytes = concatBytes(all);
-      if (crc32c(bytes) !== header.crc)
-        return this.#host.onBroken(`the image of the state at ${index} is damaged`, out);
+      if (crc32c(bytes) !== header.crc) return this.#host.onBroken(`the state image at ${index} is damaged`, out);
       this.#lastIndex = index;
       this.#lastTerm = header.lastLog.term;
       this.#host.onImage(header.lastLog, bytes, out);
@@ -242,7 +241,7 @@ export class LogTail {
     const before = entries.at(-1)?.index ?? this.#lastIndex;
     if (entry.index !== index) this.#host.onBroken(`${kv.key} has entry ${entry.index}`, effects);
     else if (index === this.#lastIndex && entry.term !== this.#lastTerm)
-      this.#host.onBroken(`entry ${index} is of term ${entry.term}, but was of term ${this.#lastTerm}`, effects);
+      this.#host.onBroken(`entry ${index} has term ${entry.term}, but previously had term ${this.#lastTerm}`, effects);
     else if (index > before + 1)
       this.#host.onBroken(`the log has no entry ${before + 1}, but one at ${index}`, effects);
     // Otherwise it was written twice, or an image includes it.

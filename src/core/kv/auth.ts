@@ -103,6 +103,13 @@ export class Auth {
     return undefined;
   }
 
+  /** After a restore: certificates name the revision at which they were issued, and those of the lost cluster must not pass for new ones. */
+  raiseRevision(revision: number): void {
+    if (!this.isUsed || revision <= this.#revision) return;
+    this.#revision = revision;
+    this.#measure();
+  }
+
   /** The first part of an image of the store. */
   writePart(out: ByteWriter): void {
     out.u8(IMAGE_WITH_AUTH).section((section) => this.write(section));
@@ -134,7 +141,7 @@ export class Auth {
   /** Throws `DecodeError`. */
   static read(bytes: Uint8Array): Auth {
     // Copied: a key would hold the whole image in memory.
-    const reader = new ByteReader(bytes.slice());
+    const reader = new ByteReader(new Uint8Array(bytes));
     const auth = new Auth();
     auth.#revision = reader.varint();
     auth.#isEnabled = reader.u8() === 1;
@@ -329,7 +336,7 @@ function withoutRole(user: AuthUser, role: string): AuthUser | undefined {
 function withPermission(permissions: readonly KeyPermission[], permission: KeyPermission): KeyPermission[] {
   // The entry of the log, whose bytes these are, need not stay in memory.
   const { allows, key, rangeEnd } = permission;
-  const copy = { allows, key: key.slice(), rangeEnd: rangeEnd.slice() };
+  const copy = { allows, key: new Uint8Array(key), rangeEnd: new Uint8Array(rangeEnd) };
   const others = permissions.filter((other) => !isOfRange(other, permission));
   return [...others, copy].sort((a, b) => compareBytes(a.key, b.key) || compareBytes(a.rangeEnd, b.rangeEnd));
 }

@@ -129,7 +129,7 @@ export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage>
     : readHistory(reader, revision, stepMax);
   if (keys.sum !== sum || keys.size !== count) throw new DecodeError('the keys of the image do not match its checksum');
   // Copied: a stored reply would hold the whole image in memory.
-  return { keys, timeMs, retention, ...readSessions(new ByteReader(bytes.slice(reader.at))) };
+  return { keys, timeMs, retention, ...readSessions(new ByteReader(new Uint8Array(bytes.subarray(reader.at)))) };
 }
 
 function readSessions(reader: ByteReader): Pick<KvImage, 'sessions' | 'trace'> {

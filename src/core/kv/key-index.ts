@@ -92,7 +92,7 @@ export class KeyIndex {
   list(from: Uint8Array, end: Uint8Array | undefined, countMax: number): CellAddress[] {
     const found: CellAddress[] = [];
     this.#visitParts(from, end, ({ addresses, size, live }, first, stop) => {
-      for (let at = first; at < stop && found.length < countMax; at++) {
+      for (let at = first; live > 0 && at < stop && found.length < countMax; at++) {
         const address = addresses[at] as CellAddress;
         // A record is looked at only where it may be a deletion: they are anywhere in memory.
         if (live === size || !this.#records.isDeletion(address)) found.push(address);

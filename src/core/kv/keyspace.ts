@@ -14,9 +14,10 @@ import { type CellAddress, NO_CELL } from './cells.ts';
 import { EventLog } from './event-log.ts';
 import { KeyIndex, type KeyPosition } from './key-index.ts';
 import { Leases } from './leases.ts';
-import { isLimitedFirst, listed } from './listing.ts';
+import { isLimitedFirst, listed, needsFullScan } from './listing.ts';
 import type { KvResult } from './messages.ts';
 import { type NewRecord, Records } from './records.ts';
+import type { ResultBudget } from './result-budget.ts';
 
 /** The revision of an empty store, as in etcd. */
 export const FIRST_REVISION = 1;
@@ -28,6 +29,14 @@ const FREED_AT_ONCE = 2_048;
 /** Of a range, as in etcd. */
 const NO_END = new Uint8Array(1);
 const DELETION = { value: EMPTY_BYTES, createRevision: 0, version: 0, lease: NO_LEASE } as const;
+
+interface Selection {
+  readonly found: readonly CellAddress[];
+  readonly more: boolean;
+  readonly count: number;
+}
+
+const NO_SELECTION: Selection = { found: [], more: false, count: 0 };
 
 export class Keyspace {
   readonly leases: Leases = new Leases();
@@ -111,13 +120,13 @@ export class Keyspace {
     return this.#newest(key) !== NO_CELL;
   }
 
-  /** Writes a key at `revision`, which {@link commit} then makes the store's. Copies the bytes. Returns the previous value if it is asked for. */
-  put(put: Extract<StoreOperation, { kind: 'put' }>, revision: Revision): KeyValue | undefined {
+  /** Writes a key at `revision`, which {@link commit} then makes the store's. Copies the bytes. Returns the previous value if it is asked for and fits the budget. */
+  put(put: Extract<StoreOperation, { kind: 'put' }>, revision: Revision, budget: ResultBudget): KeyValue | undefined {
     const records = this.#records;
     const position = this.#index.find(put.key);
     const held = this.#at(position.newest);
     const isNew = held === NO_CELL;
-    const prev = put.prevKv && !isNew ? records.read(held) : undefined;
+    const prev = put.prevKv && !isNew && budget.add(1, this.#weightOf(held)) ? records.read(held) : undefined;
     this.#write(position, {
       key: put.key,
       value: put.ignoreValue === true ? records.valueView(held) : put.value,
@@ -129,22 +138,22 @@ export class Keyspace {
     return prev;
   }
 
-  /** Deletes the range at `revision`, which {@link commit} then makes the store's. */
-  delete(range: KeyRange & { readonly prevKv: boolean }, revision: Revision): { deleted: number; prevs: KeyValue[] } {
+  /** Deletes the range at `revision`, which {@link commit} then makes the store's. The budget limits only the previous values. */
+  delete(
+    range: KeyRange & { readonly prevKv: boolean },
+    revision: Revision,
+    budget: ResultBudget,
+  ): { deleted: number; prevs: KeyValue[] } {
     const found = this.#visible(range);
-    const prevs = range.prevKv ? this.#records.readAll(found) : [];
-    for (const address of found) {
-      const key = this.#records.keyView(address);
-      this.#write(this.#index.find(key), { ...DELETION, key, modRevision: revision });
-    }
+    const prevs = range.prevKv && this.#fits(found, budget) ? this.#records.readAll(found) : [];
+    for (const address of found) this.#deleteKey(this.#records.keyView(address), revision);
     return { deleted: found.length, prevs };
   }
 
   /** Ends a lease and deletes its keys, all as one write. False if there is no such lease. */
   revoke(id: LeaseId): boolean {
-    const keys = this.leases.keysOf(id);
-    if (keys === undefined) return false;
-    for (const key of keys) this.delete({ key, rangeEnd: EMPTY_BYTES, prevKv: false }, this.#revision + 1);
+    if (!this.leases.has(id)) return false;
+    for (const key of this.leases.eachKeyOf(id)) this.#deleteKey(key, this.#revision + 1);
     this.commit();
     this.leases.remove(id);
     return true;
@@ -217,20 +226,32 @@ export class Keyspace {
     }
   }
 
-  /** The revision that is asked for must be kept: see {@link compacted}. */
-  range(query: StoreQuery): Extract<KvResult, { kind: 'range' }> {
-    const { key, rangeEnd, limit, countOnly, keysOnly } = query;
-    const revision = this.#isNewest(query.revision) ? undefined : query.revision;
-    const isCountedByIndex = revision === undefined && rangeEnd.length > 0;
-    const first = isLimitedFirst(query) ? limit + 1 : undefined;
-    const isListed = !(countOnly && isCountedByIndex);
-    const visible = isListed ? this.#visible(query, revision, isCountedByIndex ? first : undefined) : [];
-    const count = isCountedByIndex ? this.#index.count(key, endOf(rangeEnd)) : visible.length;
-    if (countOnly) return { kind: 'range', kvs: [], more: false, count };
-    const found = listed(visible.slice(0, first), query, this.#records);
-    const more = limit > 0 && found.length > limit;
-    const kvs = this.#records.readAll(more ? found.slice(0, limit) : found, keysOnly);
-    return { kind: 'range', kvs, more, count };
+  /** The revision that is asked for must be kept: see {@link compacted}. The result is meaningless if the budget is exceeded afterwards. */
+  range(query: StoreQuery, budget: ResultBudget): Extract<KvResult, { kind: 'range' }> {
+    const { found, more, count } = this.#select(query, budget);
+    return { kind: 'range', kvs: this.#records.readAll(found, query.keysOnly), more, count };
+  }
+
+  /** Counts the result of a range against the budget without building it. */
+  measure(query: StoreQuery, budget: ResultBudget): void {
+    this.#select(query, budget);
+  }
+
+  /** Returns the number of keys in a range. */
+  count({ key, rangeEnd }: KeyRange): number {
+    return rangeEnd.length === 0 ? Number(this.has(key)) : this.#index.count(key, endOf(rangeEnd));
+  }
+
+  /** Returns whether `holds` is true for every key in a range, or undefined if the range is empty. Copies nothing. */
+  every({ key, rangeEnd }: KeyRange, holds: (view: KeyValue) => boolean): boolean | undefined {
+    let result: boolean | undefined;
+    const visit = (newest: CellAddress): boolean => {
+      if (this.#at(newest) !== NO_CELL) result = holds(this.#records.view(newest));
+      return result !== false;
+    };
+    if (rangeEnd.length === 0) visit(this.#index.newest(key));
+    else this.#index.visit(key, endOf(rangeEnd), visit);
+    return result;
   }
 
   /** Visits keys from `from` on as they were at `revision`, in their order, until the budget is spent. Returns the key to go on with; undefined at the end. */
@@ -287,6 +308,39 @@ export class Keyspace {
     this.#index.insert(position, address);
     this.#count(address, 1);
     return true;
+  }
+
+  /** Finds the records that a range returns, and counts them against the budget. Returns none if the budget is exceeded. */
+  #select(query: StoreQuery, budget: ResultBudget): Selection {
+    if (budget.isExceeded) return NO_SELECTION;
+    const { key, rangeEnd, limit, countOnly } = query;
+    const revision = this.#isNewest(query.revision) ? undefined : query.revision;
+    const isCountedByIndex = revision === undefined && rangeEnd.length > 0;
+    const first = isLimitedFirst(query) ? limit + 1 : Number.POSITIVE_INFINITY;
+    // One record more than the budget allows is enough to exceed it.
+    const wanted =
+      isCountedByIndex && !needsFullScan(query) ? Math.min(first, budget.keysLeft + 1) : Number.POSITIVE_INFINITY;
+    const isListed = !(countOnly && isCountedByIndex);
+    const visible = isListed ? this.#visible(query, revision, Math.min(wanted, budget.scansLeft + 1)) : [];
+    if (!budget.scan(visible.length)) return NO_SELECTION;
+    const count = isCountedByIndex ? this.#index.count(key, endOf(rangeEnd)) : visible.length;
+    if (countOnly) return { found: [], more: false, count };
+    const all = listed(visible.slice(0, first), query, this.#records);
+    const more = limit > 0 && all.length > limit;
+    const found = more ? all.slice(0, limit) : all;
+    return this.#fits(found, budget, query) ? { found, more, count } : NO_SELECTION;
+  }
+
+  #fits(found: readonly CellAddress[], budget: ResultBudget, query?: StoreQuery): boolean {
+    if (!budget.add(found.length, 0)) return false;
+    let bytes = 0;
+    for (const address of found)
+      bytes += this.#weightOf(address) - (query?.keysOnly === true ? this.#records.valueLength(address) : 0);
+    return budget.add(0, bytes);
+  }
+
+  #deleteKey(key: Uint8Array, revision: Revision): void {
+    this.#write(this.#index.find(key), { ...DELETION, key, modRevision: revision });
   }
 
   #newest(key: Uint8Array): CellAddress {

@@ -15,16 +15,7 @@ import { DecodeError } from '../../base/errors.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type {
-  KvMutation,
-  KvStats,
-  Lease,
-  LeaseId,
-  RangeQuery,
-  Revision,
-  SessionMark,
-  StoreOperation,
-} from '../../model/kv.ts';
+import type { KvStats, Lease, LeaseId, RangeQuery, Revision, SessionMark, StoreOperation } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { writeLimits } from '../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
@@ -34,10 +25,22 @@ import { Auth, readAuthPart } from './auth.ts';
 import { type KvImage, readKvImage, writeKvImage } from './image.ts';
 import { FIRST_REVISION, Keyspace } from './keyspace.ts';
 import type { KvBatch, KvItem, KvReply, KvResult } from './messages.ts';
+import { NO_RESULT, ResultBudget, ResultLimits, SESSION_RESULT } from './result-budget.ts';
 import { Retention } from './retention.ts';
-import { Sessions } from './sessions.ts';
+import { replyGone, Sessions } from './sessions.ts';
 import { Watchers } from './watchers.ts';
-import { growthBy, invalid, mutate, mutateStore, problemOfRevision, type Refused } from './transaction.ts';
+import {
+  estimate,
+  growthBy,
+  invalid,
+  mutate,
+  mutateStore,
+  problemOfRevision,
+  readStore,
+  type Refused,
+} from './transaction.ts';
+
+export { ResultLimits };
 
 /** What was read from an image. */
 export interface RestoredKv extends KvImage {
@@ -59,7 +62,14 @@ const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 /** What is answered to a request that has nothing to tell. */
 const NOTHING: KvResult = { kind: 'session', session: 0 };
 
-type StoreItem = Exclude<KvItem, { kind: 'mutate' | 'openSession' | 'closeSession' | 'expireSessions' }>;
+/** Once the results of writes add up to this many limits in one turn, further writes return only small results. */
+const WRITE_LOAD_MAX = 2;
+
+/** The limits for the results of an entry, or `none` if no caller waits for them on this node. */
+export type WantedResults = ResultLimits | 'none';
+
+type WriteItem = Extract<KvItem, { kind: 'mutate' | 'store' }>;
+type StoreItem = Exclude<KvItem, { kind: 'mutate' | 'store' | 'openSession' | 'closeSession' | 'expireSessions' }>;
 
 export class Kv {
   #keys: Keyspace = new Keyspace();
@@ -105,25 +115,41 @@ export class Kv {
     return oldest === undefined ? 0 : Math.max(0, nowMs - oldest);
   }
 
-  /** One reply for each request, in their order. */
-  apply(index: LogIndex, term: Term, { timeMs, items }: KvBatch): KvReply[] {
+  /** Returns one reply for each request, in their order. A write whose result was not built has the reply {@link replyGone}. */
+  apply(
+    index: LogIndex,
+    term: Term,
+    { timeMs, items }: KvBatch,
+    wanted: WantedResults = new ResultLimits(),
+  ): KvReply[] {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
     this.#keys.free();
-    const replies = items.map((item, at) => this.#applyOne(item, sessionIdOf(index, at), term));
+    const replies = items.map((item, at) => this.#applyOne(item, sessionIdOf(index, at), term, wanted));
     this.watchers.publish();
     this.#limitHistory();
     return replies;
   }
 
-  /** For `node.kv`. */
-  range(query: RangeQuery): KvReply {
-    return this.#done(this.#keys.range(query));
+  /** For `node.kv`. A result beyond the limits is refused. */
+  range(query: RangeQuery, limits: ResultLimits = new ResultLimits()): KvReply {
+    const budget = limits.budgetFor('range', this.#keys.bytes);
+    return this.#answerRead(this.#keys.range(query, budget), budget, limits);
   }
 
-  /** For clients of etcd: a range, or a transaction that only reads. */
-  read(operation: StoreOperation): KvReply {
+  /** For clients of etcd: a range, or a transaction that only reads. A result beyond the limits is refused. */
+  read(operation: StoreOperation, limits: ResultLimits = new ResultLimits()): KvReply {
     assert(isReadOnly(operation), 'what changes the store goes through the log');
-    return this.#answer(mutateStore(this.#keys, operation, this.#bytesMax));
+    const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
+    return this.#answerRead(readStore(this.#keys, operation, budget), budget, limits);
+  }
+
+  /** Measures the result that a write would have now, without performing it. */
+  estimate(item: WriteItem, limits: ResultLimits): ResultBudget {
+    const operation = item.kind === 'mutate' ? item.mutation : item.operation;
+    const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
+    const isRepeated = item.kind === 'mutate' && item.session !== undefined && this.#sessions.hasReply(item.session);
+    if (!isRepeated) estimate(this.#keys, operation, budget);
+    return budget;
   }
 
   /** By how much the request, as the next one, would change `stats.bytes`, but for what it deletes. */
@@ -144,6 +170,14 @@ export class Kv {
 
   lease(id: LeaseId): Lease | undefined {
     return this.#keys.leases.get(id);
+  }
+
+  get leaseCount(): number {
+    return this.#keys.leases.size;
+  }
+
+  keyCountOfLease(id: LeaseId): number {
+    return this.#keys.leases.keyCountOf(id);
   }
 
   leases(): Lease[] {
@@ -219,20 +253,22 @@ export class Kv {
   }
 
   /**
-   * The state was restored into a new cluster: raises the revision above those that the old cluster may have reached since, and ends all sessions,
-   * since their last requests may be missing here (raft.md 14, R-4 and R-5).
+   * The state was restored into a new cluster: raises the revisions of keys and of users above those that the old cluster may have reached since,
+   * and ends all sessions, since their last requests may be missing here (raft.md 14, R-4 and R-5).
    */
-  jump(by: number): void {
-    if (this.isUntouched) return;
+  jump(by: number, authRevision = 0): void {
+    this.#auth.raiseRevision(authRevision);
     this.#keys.jumpTo(this.#keys.revision + by);
     this.watchers.onReplaced();
     this.#sessions.reset([], 0);
   }
 
-  #applyOne(item: KvItem, sessionId: number, term: Term): KvReply {
+  #applyOne(item: KvItem, sessionId: number, term: Term, wanted: WantedResults): KvReply {
     switch (item.kind) {
       case 'mutate':
-        return item.session === undefined ? this.#mutate(item.mutation) : this.#mutateOnce(item.session, item.mutation);
+        return item.session === undefined ? this.#write(item, wanted) : this.#writeOnce(item.session, item, wanted);
+      case 'store':
+        return this.#write(item, wanted);
       case 'openSession':
         return this.#sessions.open(sessionId, this.#timeMs) ?? this.#done({ kind: 'session', session: sessionId });
       case 'closeSession':
@@ -250,15 +286,15 @@ export class Kv {
   #applyToStore(item: StoreItem, term: Term): KvResult | Refused {
     const keys = this.#keys;
     switch (item.kind) {
-      case 'store':
-        return mutateStore(keys, item.operation, this.#bytesMax);
       case 'compact':
         if (item.revision <= keys.compacted) return invalid(STORE_ERRORS.compacted);
         if (item.revision > keys.revision) return invalid(STORE_ERRORS.futureRevision);
         keys.compact(item.revision);
         return NOTHING;
       case 'keepHistory':
-        this.#retention = new Retention(item.limits, this.#retention.marks);
+        // A snapshot omits the limits while history is off, so none may be kept then.
+        this.#retention =
+          item.limits.revisions > 0 ? new Retention(item.limits, this.#retention.marks) : new Retention();
         return NOTHING;
       case 'grantLease':
         // The server chooses an ID for a client that names none.
@@ -296,16 +332,38 @@ export class Kv {
     return this.#retention.isOn || this.#keys.leases.size > 0;
   }
 
-  #mutateOnce(mark: SessionMark, mutation: KvMutation): KvReply {
+  #writeOnce(mark: SessionMark, item: WriteItem, wanted: WantedResults): KvReply {
     const answered = this.#sessions.begin(mark, this.#timeMs);
     if (answered !== undefined) return answered;
-    const reply = this.#mutate(mutation);
+    const reply = this.#write(item, wanted);
     this.#sessions.keep(mark, reply);
     return reply;
   }
 
-  #mutate(mutation: KvMutation): KvReply {
-    return this.#answer(mutate(this.#keys, mutation, this.#bytesMax));
+  #write(item: WriteItem, wanted: WantedResults): KvReply {
+    const budget = this.#budgetFor(item, wanted);
+    const result =
+      item.kind === 'mutate'
+        ? mutate(this.#keys, item.mutation, this.#bytesMax, budget)
+        : mutateStore(this.#keys, item.operation, this.#bytesMax, budget);
+    if (result.kind === 'refused') return result;
+    if (wanted !== 'none' && result.kind !== 'put') wanted.charge(budget);
+    return budget.isExceeded ? replyGone(this.#keys.revision) : this.#done(result);
+  }
+
+  #budgetFor(item: WriteItem, wanted: WantedResults): ResultBudget {
+    // The reply that a session keeps is part of the replicated state.
+    if (wanted === 'none')
+      return new ResultBudget(item.kind === 'mutate' && item.session !== undefined ? SESSION_RESULT : NO_RESULT);
+    const { kind } = item.kind === 'mutate' ? item.mutation : item.operation;
+    // A put returns only the value that it replaces.
+    const isAffordable = kind === 'put' || wanted.load < WRITE_LOAD_MAX;
+    return isAffordable ? wanted.budgetFor(kind, this.#keys.bytes) : new ResultBudget(SESSION_RESULT);
+  }
+
+  #answerRead(result: KvResult | Refused, budget: ResultBudget, limits: ResultLimits): KvReply {
+    limits.charge(budget);
+    return budget.isExceeded ? invalid(budget.problem) : this.#answer(result);
   }
 
   #answer(result: KvResult | Refused): KvReply {
@@ -317,8 +375,8 @@ export class Kv {
   }
 }
 
-/** Unique for each request of the log: the index of the entry and the position in it. */
+/** The index of the entry and the position in it. It stays a safe integer, and so repeats after 2^43 entries. */
 function sessionIdOf(index: LogIndex, at: number): number {
   assert(at < KV_BATCH_ITEMS_MAX, 'a batch is within its limit');
-  return index * KV_BATCH_ITEMS_MAX + at;
+  return (index % (2 ** 53 / KV_BATCH_ITEMS_MAX)) * KV_BATCH_ITEMS_MAX + at;
 }

@@ -41,8 +41,16 @@ export class Leases {
 
   /** The keys of a lease, in their order; undefined if there is no such lease. */
   keysOf(id: LeaseId): Uint8Array[] | undefined {
-    const lease = this.#leases.get(id);
-    return lease && [...lease.keys].sort().map(bytesOfText);
+    return this.#leases.has(id) ? [...this.eachKeyOf(id)] : undefined;
+  }
+
+  /** Yields the same one at a time, so that a lease with many keys needs little memory. Keys may be detached meanwhile. */
+  *eachKeyOf(id: LeaseId): Generator<Uint8Array> {
+    for (const text of [...(this.#leases.get(id)?.keys ?? [])].sort()) yield bytesOfText(text);
+  }
+
+  keyCountOf(id: LeaseId): number {
+    return this.#leases.get(id)?.keys.size ?? 0;
   }
 
   /** The ID must not be in use. */
@@ -87,5 +95,7 @@ function hashOf({ id, ttlSeconds, remainingMs }: Lease): number {
 
 /** What {@link binaryText} made a text of. */
 function bytesOfText(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
 }

@@ -13,6 +13,11 @@ export function isLimitedFirst(query: StoreQuery): boolean {
   return query.limit > 0 && query.order === undefined && !hasFilter(query);
 }
 
+/** Returns whether every key of the range must be examined to find the few that the answer lists. */
+export function needsFullScan(query: StoreQuery): boolean {
+  return hasFilter(query) || (query.limit > 0 && query.order !== undefined);
+}
+
 export function listed(found: readonly CellAddress[], query: StoreQuery, records: Records): CellAddress[] {
   const { minModRevision = 0, maxModRevision = 0, minCreateRevision = 0, maxCreateRevision = 0 } = query;
   const { target = 'key', order } = query;

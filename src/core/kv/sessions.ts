@@ -2,11 +2,11 @@
  * Client sessions: they store the reply to each request until the client acknowledges it, so that a repeated request takes effect only once.
  * raft.md 6.4; Ongaro's dissertation 6.3. They expire by log time, which is the same on all replicas.
  */
-import type { KeyValue, KvReply, KvResult, SessionMark } from '../../model/kv.ts';
+import type { KeyValue, KvReply, KvResult, Revision, SessionMark } from '../../model/kv.ts';
 
 export const SESSIONS_MAX = 10_000;
 export const REPLIES_MAX = 64;
-/** Of a longer reply only the fact that the request was applied is stored. */
+/** Of a longer reply only the fact that the request was applied is stored. `SESSION_RESULT` depends on this limit. */
 const REPLY_BYTES_MAX = 4_096;
 /** Limit for the stored replies of all sessions together. */
 const ALL_REPLIES_BYTES_MAX = 16 * 1024 * 1024;
@@ -95,6 +95,11 @@ export class Sessions {
     return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are not acknowledged` };
   }
 
+  /** Returns whether the request was applied before, and its reply is still stored. */
+  hasReply({ session, seq }: SessionMark): boolean {
+    return this.#sessions.get(session)?.replies.has(seq) === true;
+  }
+
   /** Stores the reply to a request that was new. */
   keep({ session: id, seq }: SessionMark, reply: KvReply): void {
     const session = this.#sessions.get(id);
@@ -120,9 +125,7 @@ export class Sessions {
     const size = sizeOf(reply);
     if (reply.kind === 'refused' || (size <= REPLY_BYTES_MAX && this.#replyBytes + size <= ALL_REPLIES_BYTES_MAX))
       return reply;
-    // Part of the replicated state: replicas of two versions must agree on this text.
-    const reason = `the request took effect by revision ${reply.revision}; its answer was too large to be kept`;
-    return { kind: 'refused', code: 'REPLY_GONE', reason };
+    return replyGone(reply.revision);
   }
 
   #touch(session: Session, timeMs: number): void {
@@ -151,6 +154,13 @@ export class Sessions {
     this.#trace = Math.imul(this.#trace ^ (id >>> 0), 0x01000193) >>> 0;
     this.#trace = Math.imul(this.#trace ^ (what >>> 0), 0x01000193) >>> 0;
   }
+}
+
+/** Returns the reply to a write that took effect, but whose result is not available. */
+export function replyGone(revision: Revision): Refused {
+  // Part of the replicated state: replicas of two versions must agree on this text.
+  const reason = `the request took effect by revision ${revision}; its answer was too large to be kept`;
+  return { kind: 'refused', code: 'REPLY_GONE', reason };
 }
 
 function sizeOf(reply: KvReply): number {

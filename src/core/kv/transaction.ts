@@ -2,6 +2,8 @@
  * Applies a mutation to the keys, as one write: it takes effect as a whole, or not at all. Mutations of `node.kv` and those of etcd's clients differ in
  * what is checked before, and in the texts of refusals.
  *
+ * A budget limits the result that is built, and never changes what is written. If it is exceeded afterwards, the result is incomplete.
+ *
  * Sessions store refusals with their text, so the texts here are part of the replicated state: replicas of two versions must agree on them.
  */
 import { unreachable } from '../../base/assert.ts';
@@ -20,6 +22,7 @@ import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { problemOfRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
+import type { ResultBudget } from './result-budget.ts';
 
 export type Refused = { readonly kind: 'refused'; readonly code: 'INVALID' | 'NO_SPACE'; readonly reason: string };
 
@@ -34,14 +37,24 @@ interface Branch {
 }
 
 /** A mutation of `node.kv`. If it is refused, nothing has changed. */
-export function mutate(keys: Keyspace, mutation: KvMutation, bytesMax: number): KvResult | Refused {
+export function mutate(
+  keys: Keyspace,
+  mutation: KvMutation,
+  bytesMax: number,
+  budget: ResultBudget,
+): KvResult | Refused {
   const problem = problemOf(mutation);
   if (problem !== undefined) return invalid(problem);
-  return write(keys, stepOf(keys, mutation), bytesMax, `the store may hold ${bytesMax} bytes`);
+  return write(keys, stepOf(keys, mutation), { bytesMax, noSpace: `the store may hold ${bytesMax} bytes` }, budget);
 }
 
 /** A mutation of a client of etcd. If it is refused, nothing has changed. */
-export function mutateStore(keys: Keyspace, operation: StoreOperation, bytesMax: number): KvResult | Refused {
+export function mutateStore(
+  keys: Keyspace,
+  operation: StoreOperation,
+  bytesMax: number,
+  budget: ResultBudget,
+): KvResult | Refused {
   const problem = problemOfRequest(operation);
   if (problem !== undefined) return invalid(problem);
   const step = stepOf(keys, operation);
@@ -50,7 +63,34 @@ export function mutateStore(keys: Keyspace, operation: StoreOperation, bytesMax:
     (step.kind === 'put' ? problemOfLease(keys, step) : undefined) ??
     problemOfPuts(keys, step) ??
     problemOfReads(keys, step);
-  return missing === undefined ? write(keys, step, bytesMax, STORE_ERRORS.noSpace) : invalid(missing);
+  return missing === undefined
+    ? write(keys, step, { bytesMax, noSpace: STORE_ERRORS.noSpace }, budget)
+    : invalid(missing);
+}
+
+/** Performs an operation that only reads. Unlike in a write, its comparisons count against the budget. */
+export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
+  const problem = problemOfRequest(operation);
+  if (problem !== undefined) return invalid(problem);
+  const step = stepOf(keys, operation, budget);
+  const missing = problemOfReads(keys, step);
+  return missing === undefined ? perform(keys, step, keys.revision, budget) : invalid(missing);
+}
+
+/** Counts a write against the budget without performing it. Each of its operations is measured on the state before the write. */
+export function estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): void {
+  const step = stepOf(keys, operation, budget);
+  if (problemOfReads(keys, step) === undefined) measure(keys, step, budget);
+}
+
+function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
+  if (budget.isExceeded) return;
+  if (step.kind === 'branch') for (const part of step.steps) measure(keys, part, budget);
+  else if (step.kind === 'range') keys.measure(step, budget);
+  else if (step.prevKv) {
+    const rangeEnd = step.kind === 'put' ? EMPTY_BYTES : step.rangeEnd;
+    keys.measure({ key: step.key, rangeEnd, limit: 0, keysOnly: false, countOnly: false }, budget);
+  } else if (step.kind === 'delete') budget.scan(keys.count(step));
 }
 
 /** Why a read at the revision is refused; undefined if it can be answered. */
@@ -64,11 +104,12 @@ export function invalid(reason: string): Refused {
   return { kind: 'refused', code: 'INVALID', reason };
 }
 
-function stepOf(keys: Keyspace, operation: StoreOperation): Step {
+/** With a budget, comparisons beyond it are not evaluated: the request is then refused. */
+function stepOf(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
   if (operation.kind !== 'txn') return operation;
-  const succeeded = operation.compares.every((compare) => holds(keys, compare));
+  const succeeded = operation.compares.every((compare) => holds(keys, compare, budget));
   const branch = succeeded ? operation.success : operation.failure;
-  return { kind: 'branch', succeeded, steps: branch.map((part) => stepOf(keys, part)) };
+  return { kind: 'branch', succeeded, steps: branch.map((part) => stepOf(keys, part, budget)) };
 }
 
 /** By how much it would change `keys.bytes`, but for what it deletes. */
@@ -76,12 +117,17 @@ export function growthBy(keys: Keyspace, operation: StoreOperation): number {
   return growthOf(keys, stepOf(keys, operation));
 }
 
-function write(keys: Keyspace, step: Step, bytesMax: number, noSpace: string): KvResult | Refused {
+function write(
+  keys: Keyspace,
+  step: Step,
+  { bytesMax, noSpace }: { readonly bytesMax: number; readonly noSpace: string },
+  budget: ResultBudget,
+): KvResult | Refused {
   // Far from the limit a put needs no second search for its key.
   const fits = step.kind === 'put' && keys.bytes + step.key.length + step.value.length + KEY_OVERHEAD_BYTES <= bytesMax;
   const growth = fits ? 0 : growthOf(keys, step);
   if (growth > 0 && keys.bytes + growth > bytesMax) return { kind: 'refused', code: 'NO_SPACE', reason: noSpace };
-  const result = perform(keys, step, keys.revision + 1);
+  const result = perform(keys, step, keys.revision + 1, budget);
   if (result.kind === 'refused') keys.rollBack();
   else keys.commit();
   return result;
@@ -92,21 +138,21 @@ function growthOf(keys: Keyspace, step: Step): number {
   return step.kind === 'put' && step.ignoreValue !== true ? keys.growthBy(step.key, step.value) : 0;
 }
 
-function perform(keys: Keyspace, step: Step, revision: number): KvResult | Refused {
+function perform(keys: Keyspace, step: Step, revision: number, budget: ResultBudget): KvResult | Refused {
   switch (step.kind) {
     case 'put': {
       // It was there before the transaction, which may have deleted it since.
       if (isUpdate(step) && !keys.has(step.key)) return invalid(STORE_ERRORS.keyNotFound);
-      return { kind: 'put', prev: keys.put(step, revision) };
+      return { kind: 'put', prev: keys.put(step, revision, budget) };
     }
     case 'delete':
-      return { kind: 'delete', ...keys.delete(step, revision) };
+      return { kind: 'delete', ...keys.delete(step, revision, budget) };
     case 'range':
-      return keys.range(step);
+      return keys.range(step, budget);
     case 'branch': {
       const results: KvResult[] = [];
       for (const part of step.steps) {
-        const result = perform(keys, part, revision);
+        const result = perform(keys, part, revision, budget);
         if (result.kind === 'refused') return result;
         results.push(result);
       }
@@ -146,12 +192,12 @@ function firstOf(steps: readonly Step[], problemOfStep: (step: Step) => string |
   return undefined;
 }
 
-function holds(keys: Keyspace, compare: StoreCompare): boolean {
+function holds(keys: Keyspace, compare: StoreCompare, budget: ResultBudget | undefined): boolean {
   const { key, rangeEnd = EMPTY_BYTES, target } = compare;
-  const keysOnly = target !== 'value';
-  const { kvs } = keys.range({ key, rangeEnd, limit: 0, keysOnly, countOnly: false });
-  if (kvs.length === 0) return target !== 'value' && holdsFor(undefined, compare);
-  return kvs.every((kv) => holdsFor(kv, compare));
+  const range = { key, rangeEnd };
+  if (budget !== undefined && rangeEnd.length > 0 && (budget.isExceeded || !budget.scan(keys.count(range))))
+    return false;
+  return keys.every(range, (kv) => holdsFor(kv, compare)) ?? (target !== 'value' && holdsFor(undefined, compare));
 }
 
 /** Of a key that is not there, the lease, the revisions and the version are 0. */

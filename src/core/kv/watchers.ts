@@ -23,7 +23,22 @@ interface Watch {
 const COST_OF_GIVING = 0.25;
 const BYTES_COPIED_FOR_ONE = 2_048;
 
+/** A reference to an event takes far less memory than the event. */
+const REFERENCES_FOR_ONE = 32;
+/** A watch that is given no more events than this at once is never ended for their number. */
+const FEW_EVENTS = 1_024;
+
+interface Collected {
+  readonly collected: ReadonlyMap<WatchGroup, KvEvent[]>;
+  /** Groups with too many events, and the last revision that each has missed. */
+  readonly overflowed: ReadonlyMap<WatchGroup, Revision>;
+  /** The first revision that was left out. */
+  readonly next: Revision;
+}
+
 export class Watchers {
+  /** The most events that are built at once. A revision cannot be split, so watches that would need more are ended as compacted. */
+  eventsMax: number = Number.POSITIVE_INFINITY;
   /** The store as it is at the time: a snapshot replaces it. */
   readonly #keys: () => Keyspace;
   readonly #watches: Map<WatchId, Watch> = new Map();
@@ -113,11 +128,12 @@ export class Watchers {
     if (this.#liveCount + begun.length === 0) return;
     const begunGroups = new Set(begun.map(({ group }) => group));
     const isWanted = (group: WatchGroup): boolean => group.live.size > 0 || begunGroups.has(group);
-    const { collected } = this.#collect(from, Number.POSITIVE_INFINITY, isWanted);
+    const { collected, overflowed } = this.#collect(from, Number.POSITIVE_INFINITY, isWanted);
     for (const [{ live }, events] of collected)
       if (live.size > 0) this.#output.push({ watches: [...live], outcome: { kind: 'events', revision, events } });
     this.#giveRest(begun, collected, revision);
     for (const watch of begun) this.#moveTo(watch, revision + 1);
+    for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
   }
 
   /** The state was replaced by a snapshot: what lies between is in its history, or compacted. */
@@ -138,11 +154,21 @@ export class Watchers {
     const takers = new Map<WatchGroup, number>();
     for (const { group } of due) takers.set(group, (takers.get(group) ?? 0) + 1);
     const costOf = (group: WatchGroup): number => (takers.get(group) ?? 0) * COST_OF_GIVING;
-    const { collected, next } = this.#collect(from, countMax, (group) => takers.has(group), costOf);
+    const { collected, overflowed, next } = this.#collect(from, countMax, (group) => takers.has(group), costOf);
     this.#cursor = next;
     const given = due.filter((watch) => watch.next < next);
     this.#giveRest(given, collected, next - 1);
     for (const watch of given) this.#moveTo(watch, next);
+    for (const [group, missed] of overflowed)
+      this.#endAsCompacted(
+        given.filter((watch) => watch.group === group).map(({ id }) => id),
+        missed + 1,
+      );
+  }
+
+  #endAsCompacted(watches: readonly WatchId[], compacted: Revision): void {
+    for (const id of watches) this.close(id);
+    if (watches.length > 0) this.#output.push({ watches, outcome: { kind: 'compacted', compacted } });
   }
 
   /** Ends watches whose history is gone. Each of the others gets its turn: a step goes on where the last one ended, and then begins again with the oldest. */
@@ -157,34 +183,42 @@ export class Watchers {
         if (next >= this.#cursor) further = Math.min(further, next);
       }
     }
-    for (const id of lost) this.close(id);
-    if (lost.length > 0) this.#output.push({ watches: lost, outcome: { kind: 'compacted', compacted: kept } });
+    this.#endAsCompacted(lost, kept);
     if (first === Number.POSITIVE_INFINITY) return undefined;
     return further === Number.POSITIVE_INFINITY ? first : further;
   }
 
-  /** Events from a revision on, for each group that wants some, and the first revision that was left out. */
+  /** Events from a revision on, for each group that wants some. */
   #collect(
     from: Revision,
     countMax: number,
     isWanted: (group: WatchGroup) => boolean,
     costOf: (group: WatchGroup) => number = () => 0,
-  ): { collected: ReadonlyMap<WatchGroup, KvEvent[]>; next: Revision } {
+  ): Collected {
     const collected = new Map<WatchGroup, KvEvent[]>();
+    const overflowed = new Map<WatchGroup, Revision>();
     const budget = { left: countMax };
+    let built = 0;
     const next = this.#keys().visitEvents(from, budget, (event) => {
       const copies = new Copies(event);
       this.#groups.visit(event.key, (group) => {
         if (!isWanted(group) || group.without.includes(event.kind)) return;
         const events = collected.get(group);
+        if (overflowed.has(group) || (built >= this.eventsMax && (events?.length ?? 0) >= FEW_EVENTS)) {
+          overflowed.set(group, event.revision);
+          collected.delete(group);
+          return;
+        }
         const copy = copies.for(group);
+        built += 1 / REFERENCES_FOR_ONE;
         if (events === undefined) collected.set(group, [copy]);
         else events.push(copy);
         budget.left -= costOf(group);
       });
+      built += copies.count;
       budget.left -= copies.bytes / BYTES_COPIED_FOR_ONE;
     });
-    return { collected, next };
+    return { collected, overflowed, next };
   }
 
   /** Gives each of these watches what it needs of the events that were collected for its group. */
@@ -251,6 +285,8 @@ class Copies {
   #plain: KvEvent | undefined;
   #withPrev: KvEvent | undefined;
   bytes = 0;
+  /** Key-value pairs that were copied. */
+  count = 0;
 
   constructor(event: StoredEvent) {
     this.#event = event;
@@ -260,12 +296,14 @@ class Copies {
     if (this.#plain === undefined) {
       this.#plain = { kind: this.#event.kind, kv: this.#event.kv };
       this.bytes += sizeOf(this.#plain.kv);
+      this.count += 1;
     }
     if (!prevKv) return this.#plain;
     if (this.#withPrev === undefined) {
       const { prev } = this.#event;
       this.#withPrev = prev === undefined ? this.#plain : { ...this.#plain, prev };
       this.bytes += prev === undefined ? 0 : sizeOf(prev);
+      this.count += Number(prev !== undefined);
     }
     return this.#withPrev;
   }

@@ -8,6 +8,9 @@ import type { RaftState } from './state.ts';
 
 type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 
+/** A write that has taken this long is reported to the leader: well before it would step down (raft.md 4.7). */
+const SLOW_WRITE_MS = 1_000;
+
 export interface Following {
   readonly term: Term;
   readonly leader: MemberId | undefined;
@@ -96,6 +99,12 @@ export function onHeartbeat(state: RaftState, from: MemberId, message: Heartbeat
     readSeq: message.readSeq,
     durableLast: state.outbox.durableIndex,
   });
+  if (isWaitingForDisk(state)) state.send(from, { kind: 'diskWait', term: state.term });
+}
+
+function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boolean {
+  const since = outbox.waitsSince ?? clock.now;
+  return diskSpace === 'full' || install !== undefined || clock.now - since >= SLOW_WRITE_MS;
 }
 
 /** The leader, if any, whose node served on its leader lease in `term`: both halves of ownership.md O-15. */
@@ -139,7 +148,7 @@ function truncateFrom(state: RaftState, index: LogIndex): void {
 
 /** The leader caps a heartbeat's commit at what we acknowledged as durable, so our disk has lost something (P-21, R-2). */
 function loseData(state: RaftState, commit: LogIndex): void {
-  const reason = `the leader knows entry ${commit} to be durable here, but the log ends at ${state.log.lastIndex}`;
+  const reason = `the leader recorded entry ${commit} as durable on this node, but the log ends at ${state.log.lastIndex}`;
   state.notify({ kind: 'dataLost', reason });
   state.isStopped = true;
   state.effects.push({ kind: 'stop', reason });

@@ -11,6 +11,7 @@ import { NO_INDEX } from '../../model/ids.ts';
 import type { LogIndex, MemberId, RequestId } from '../../model/ids.ts';
 import type { Configuration, EntryKind } from '../../model/log.ts';
 import { encodeConfiguration } from '../../wire/raft/entry.ts';
+import { CommitStall } from './commit-stall.ts';
 import { leaderLeaseMs } from './config.ts';
 import { becomeFollower, leaseRestedOn } from './follower.ts';
 import { leftJoint, planChange } from './membership-change.ts';
@@ -32,7 +33,7 @@ const REMOVAL_TIMEOUTS = 4;
  */
 export const COMMIT_NOTICE_MS = 3;
 
-const FULL = 'the disk of the leader is full: free some space, or make another node lead';
+const FULL = "the leader's disk is full: free disk space, or transfer leadership to another node";
 /** Newest heartbeat rounds that are always kept: more than fall into a leader lease. */
 const ROUNDS_KEPT = 16;
 
@@ -66,6 +67,7 @@ export class Leadership {
   readonly transfer: Transfer;
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
+  readonly #stall: CommitStall;
   /** Sorted by id, so that effects do not depend on history. */
   #peers: Progress[] = [];
   #byId: ReadonlyMap<MemberId, Progress> = new Map();
@@ -84,6 +86,7 @@ export class Leadership {
     this.#state = state;
     this.transfer = new Transfer(state, this);
     this.#reads = new ReadBarriers(state);
+    this.#stall = new CommitStall(state, this);
     this.#selfMatch = state.outbox.durableIndex;
     this.#nextHeartbeatAt = state.clock.now + state.config.heartbeatMs;
     this.#alignPeers();
@@ -153,12 +156,12 @@ export class Leadership {
     const { latest } = state.log;
     if (state.diskSpace === 'full') return state.refuse(requestId, 'STORAGE_FULL', FULL);
     if (this.transfer.isUnderWay)
-      return state.refuse(requestId, 'TRANSFER_IN_PROGRESS', 'leadership is being handed over');
+      return state.refuse(requestId, 'TRANSFER_IN_PROGRESS', 'leadership is being transferred');
     // Both are the guard of raft.md 9.2 rule 2. Without the first, two leaders could commit by majorities that do not meet (P-32).
     if (!this.isReady) return state.refuse(requestId, 'NOT_READY', 'the leader was only just elected: try again');
     // A change that is committed, but not emitted, is not answered yet.
     if (latest.index > state.commitIndex || this.#change !== undefined) {
-      return state.refuse(requestId, 'CONFIG_PENDING', 'another membership change is under way: try again later');
+      return state.refuse(requestId, 'CONFIG_PENDING', 'another membership change is in progress: try again later');
     }
     const plan = planChange(latest.configuration, change, {
       leader: state.self,
@@ -215,7 +218,9 @@ export class Leadership {
     peer.lastHeardAt = state.clock.healthyMs;
     peer.echoedRound = Math.max(peer.echoedRound, message.readSeq);
     if (message.kind === 'appendOk') {
+      const before = peer.match;
       onAppendOk(state, peer, message);
+      this.#stall.onAcknowledged(peer, before);
       this.advanceCommit();
     } else if (message.kind === 'appendRejected') {
       onAppendRejected(state, peer, message);
@@ -227,6 +232,11 @@ export class Leadership {
     this.transfer.advance();
   }
 
+  onDiskWait(member: MemberId): void {
+    const peer = this.#byId.get(member);
+    if (peer !== undefined) peer.diskWaitAt = this.#state.clock.healthyMs;
+  }
+
   onUnreachable(member: MemberId): void {
     const peer = this.#byId.get(member);
     if (peer?.state.kind === 'replicate') peer.becomeProbe();
@@ -235,6 +245,7 @@ export class Leadership {
   onSnapshotStatus(member: MemberId, ok: boolean): void {
     const peer = this.#byId.get(member);
     if (peer?.state.kind !== 'snapshot') return;
+    peer.hasSnapshotFailed = !ok;
     peer.becomeProbe(ok ? ((peer.state.index + 1) as LogIndex) : NO_INDEX);
     // Replication continues with its acknowledgement, or with its answer to the next heartbeat.
     peer.state = { kind: 'probe', sent: true };
@@ -254,8 +265,14 @@ export class Leadership {
     this.#nextHeartbeatAt = now + state.config.heartbeatMs;
     if (!this.#hearsQuorum()) {
       // CheckQuorum, with a clock per peer (raft.md 4.5).
-      return becomeFollower(state, { term: state.term, leader: undefined, reason: 'no quorum of voters was heard' });
+      return becomeFollower(state, {
+        term: state.term,
+        leader: undefined,
+        reason: 'lost contact with a quorum of voters',
+      });
     }
+    this.#stall.stepDownIfStalled();
+    if (state.role !== this) return;
     this.transfer.advance();
     this.#leaveJoint();
     if (state.role !== this) return;
@@ -315,6 +332,7 @@ export class Leadership {
     const reached = quorumValue(state.configuration, (member) => this.#matchOf(member));
     if (reached <= state.commitIndex || state.log.termAt(reached) !== state.term) return;
     state.commitTo(reached as LogIndex);
+    this.#stall.onProgress();
     for (const peer of this.#peers) peer.isOutrun = peer.match < reached;
     this.#leaveJoint();
     if (state.role !== this) return;
@@ -375,9 +393,9 @@ export class Leadership {
   #proposalRefusal(items: readonly Uint8Array[]): { readonly code: RaftRefusal; readonly reason: string } | undefined {
     const { config, log, commitIndex, appliedIndex } = this.#state;
     if (this.#state.diskSpace === 'full') return { code: 'STORAGE_FULL', reason: FULL };
-    if (this.transfer.isUnderWay) return { code: 'TRANSFER_IN_PROGRESS', reason: 'leadership is being handed over' };
+    if (this.transfer.isUnderWay) return { code: 'TRANSFER_IN_PROGRESS', reason: 'leadership is being transferred' };
     if (items.some((item) => item.length > config.commandBytesMax)) {
-      return { code: 'TOO_LARGE', reason: `a command may have at most ${config.commandBytesMax} bytes` };
+      return { code: 'TOO_LARGE', reason: `a command must not exceed ${config.commandBytesMax} bytes` };
     }
     const bytes = items.reduce((sum, item) => sum + item.length, 0);
     const isBusy =
@@ -414,6 +432,13 @@ export class Leadership {
     return quorumValue(configuration, (member) =>
       member === self ? Number.POSITIVE_INFINITY : (this.#byId.get(member)?.echoedRound ?? 0),
     );
+  }
+
+  /** The member has answered a heartbeat of this term, and was heard within the last election timeout. */
+  hears(member: MemberId): boolean {
+    const { clock, config } = this.#state;
+    const peer = this.#byId.get(member);
+    return peer !== undefined && peer.echoedRound > 0 && clock.healthyMs - peer.lastHeardAt <= config.electionMs;
   }
 
   #hearsQuorum(of: Configuration = this.#state.configuration): boolean {

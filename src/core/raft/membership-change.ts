@@ -23,19 +23,19 @@ export interface ChangeContext {
 }
 
 export function planChange(from: Configuration, change: MembershipChange, context: ChangeContext): ChangePlan {
-  if (isJoint(from)) return refuse('CONFIG_PENDING', 'another membership change is under way: try again later');
+  if (isJoint(from)) return refuse('CONFIG_PENDING', 'another membership change is in progress: try again later');
   if (change.kind === 'exchange') return planExchange(from, change, context);
   const { member } = change;
   const isVoter = from.voters.includes(member);
   const isLearner = from.learners.includes(member);
   switch (change.kind) {
     case 'addLearner':
-      if (isVoter) return refuse('INVALID_CHANGE', `${member} is a voter already`);
+      if (isVoter) return refuse('INVALID_CHANGE', `${member} is already a voter`);
       if (isLearner) return { kind: 'none' };
       if (from.learners.length >= context.learnersMax) {
         return refuse(
           'INVALID_CHANGE',
-          `there are ${from.learners.length} learners already: promote or remove one first`,
+          `there are already ${from.learners.length} learners: promote or remove one first`,
         );
       }
       return to(from, { learners: [...from.learners, member] });
@@ -71,7 +71,7 @@ function planExchange(
     if (!context.isCaughtUp(member)) return refuse('NOT_READY', `${member} has not caught up`);
   }
   if (remove.includes(context.leader))
-    return refuse('INVALID_CHANGE', `${context.leader} leads; transfer leadership first`);
+    return refuse('INVALID_CHANGE', `${context.leader} is the leader; transfer leadership first`);
   if (remove.length >= majorityOf(from.voters.length))
     return refuse(
       'INVALID_CHANGE',
@@ -99,7 +99,7 @@ function withoutVoter(
   learners: readonly MemberId[],
 ): ChangePlan {
   if (from.voters.length === 1) return refuse('INVALID_CHANGE', `${member} is the only voter`);
-  if (member === context.leader) return refuse('INVALID_CHANGE', `${member} leads; transfer leadership first`);
+  if (member === context.leader) return refuse('INVALID_CHANGE', `${member} is the leader; transfer leadership first`);
   return to(from, { voters: without(from.voters, member), learners });
 }
 

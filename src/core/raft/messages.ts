@@ -116,6 +116,8 @@ export type RaftEvent =
       readonly noopIndex: LogIndex;
     }
   | { readonly kind: 'steppedDown'; readonly term: Term; readonly reason: string }
+  /** The leader is about to step down because it could not commit (raft.md 4.7). */
+  | { readonly kind: 'commitStalled'; readonly reason: string }
   | { readonly kind: 'leaderChanged'; readonly leader: MemberId | undefined; readonly term: Term }
   /** The newest configuration in the log, committed or not. */
   | {

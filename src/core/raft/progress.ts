@@ -39,6 +39,10 @@ export class Progress {
   isOutrun = false;
   /** When entries were sent last. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** Healthy time when it last reported that it waits for its disk. */
+  diskWaitAt: number = Number.NEGATIVE_INFINITY;
+  /** A snapshot did not reach it, and it has acknowledged nothing new since. */
+  hasSnapshotFailed = false;
   /** Set for a removed member: it still gets messages until it knows of its removal, or until that healthy time. */
   removal: { readonly index: LogIndex; readonly untilHealthyMs: number } | undefined;
   #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = [];
@@ -100,6 +104,7 @@ export class Progress {
     this.#inFlight.splice(0, freed);
     if (match <= this.match) return false;
     this.match = match;
+    this.hasSnapshotFailed = false;
     this.next = Math.max(this.next, match + 1) as LogIndex;
     return true;
   }

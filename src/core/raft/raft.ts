@@ -110,6 +110,12 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     return role.kind === 'leader' ? role.leaseUntil() : Number.NEGATIVE_INFINITY;
   }
 
+  /** This node leads, and the member currently answers it. */
+  hears(member: MemberId): boolean {
+    const { role } = this.#state;
+    return role.kind === 'leader' && role.hears(member);
+  }
+
   /** The term of an entry, for snapshot metadata; undefined if it is compacted away or beyond the log. */
   termAt(index: LogIndex): Term | undefined {
     return this.#state.log.termAt(index);
@@ -213,7 +219,11 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     const { leader } = this.#state;
     if (input.kind === 'readIndex' && leader !== undefined) return this.#forwarded.forward(input.requestId, leader);
     if (input.kind === 'propose') this.#state.counters.proposalsRefused += 1;
-    this.#state.refuse(input.requestId, 'NOT_LEADER', leader === undefined ? 'no leader is known' : `${leader} leads`);
+    this.#state.refuse(
+      input.requestId,
+      'NOT_LEADER',
+      leader === undefined ? 'no leader is known' : `${leader} is the leader`,
+    );
   }
 
   #onOtherInput(input: Exclude<RaftInput, Request>): void {
@@ -329,6 +339,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
       case 'appendOk':
       case 'appendRejected':
       case 'heartbeatResp':
+      case 'diskWait':
       case 'timeoutNow':
       case 'readIndexReq':
       case 'readIndexResp':
@@ -358,6 +369,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
       case 'appendRejected':
       case 'heartbeatResp':
         return role.kind === 'leader' ? role.onPeerAnswer(from, message) : state.drop();
+      case 'diskWait':
+        return role.kind === 'leader' ? role.onDiskWait(from) : state.drop();
       case 'timeoutNow':
         return this.#onTimeoutNow(from, message.transferSeq);
       case 'readIndexReq':

@@ -82,6 +82,10 @@ export class RaftState {
   handover: Handover | undefined;
   /** `low`: others should lead. `full`: no entries are accepted (raft.md 11.6). */
   diskSpace: DiskSpace = 'enough';
+  /** How often this node has stepped down for lack of commits since the last one (raft.md 4.7). */
+  stalls = 0;
+  /** Healthy time before which it does not campaign after such a step-down. */
+  abstainsUntil = 0;
   isStopped = false;
   effects: RaftEffect[] = [];
   #announcedLeader: MemberId | undefined;
@@ -133,7 +137,7 @@ export class RaftState {
   /** Healthy milliseconds until the election timer is due. */
   get timerLeftMs(): number {
     const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
-    return this.timerStartedAt + this.timeoutMs * factor - this.clock.healthyMs;
+    return Math.max(this.timerStartedAt + this.timeoutMs * factor, this.abstainsUntil) - this.clock.healthyMs;
   }
 
   /** Stickiness: no vote within E after the last message of any leader. The leader lease depends on it (raft.md 4.4). */
@@ -242,6 +246,10 @@ export class RaftState {
   commitTo(index: LogIndex): void {
     assert(index >= this.commitIndex && index <= this.log.lastIndex, 'I-7: the commit index rises, within the log');
     const settled = this.log.configurationsBetween(this.commitIndex, index);
+    if (index > this.commitIndex) {
+      this.stalls = 0;
+      this.abstainsUntil = 0;
+    }
     this.commitIndex = index;
     for (const record of settled) this.notify({ kind: 'configurationChanged', ...record, committed: true });
   }

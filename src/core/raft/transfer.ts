@@ -61,7 +61,7 @@ export class Transfer {
   request(requestId: RequestId, wanted: MemberId | undefined, avoid: readonly MemberId[] = []): void {
     const state = this.#state;
     const refuse = (code: RaftRefusal, reason: string): void => state.refuse(requestId, code, reason);
-    if (wanted === state.self) return refuse('INVALID_CHANGE', 'the target is the leader already');
+    if (wanted === state.self) return refuse('INVALID_CHANGE', 'the target is already the leader');
     if (!this.#leadership.isReady) return refuse('NOT_READY', 'the leader was only just elected: try again');
     const target = wanted ?? this.#bestTarget(avoid) ?? this.#bestTarget([]);
     if (target === undefined) return refuse('INVALID_CHANGE', 'no other voter is reachable');
@@ -144,7 +144,7 @@ export function settleHandover(state: RaftState): void {
     else
       state.reply(requestId, {
         kind: 'unknown',
-        reason: 'leadership was lost, but the target is not known to lead',
+        reason: 'leadership was lost, but the target is not known to be the leader',
       });
   }
 }

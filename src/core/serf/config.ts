@@ -16,7 +16,7 @@ export interface SerfConfig {
   readonly recentIntentTimeoutMs: number;
   /** How long an intent of ours may take to be sent its full number of times. serf: BroadcastTimeout. */
   readonly broadcastTimeoutMs: number;
-  /** How long this node goes on gossiping after its leave was sent, so that it spreads. serf: LeavePropagateDelay. */
+  /** How long this node goes on gossiping after its leave was sent, so that it spreads. serf: LeavePropagateDelay, 1 s there. */
   readonly leavePropagateDelayMs: number;
   /** Entries of each of the three broadcast queues. serf: MaxQueueDepth. */
   readonly queueEntriesMax: number;
@@ -77,7 +77,7 @@ export function serfConfig(
     reconnectIntervalMs: 30_000,
     recentIntentTimeoutMs: 300_000,
     broadcastTimeoutMs: 5_000,
-    leavePropagateDelayMs: 1_000,
+    leavePropagateDelayMs: 100,
     queueEntriesMax: 4_096,
     queueEntriesMin: 0,
     queueDepthWarning: 128,

@@ -116,7 +116,7 @@ export class GossipRequests {
     const unknown = a === undefined ? from : ends[1];
     return {
       kind: 'refused',
-      reason: `the coordinate of "${unknown}" is not known yet: it comes with the first pings`,
+      reason: `the coordinate of "${unknown}" is not known yet: it arrives with the first pings`,
     };
   }
 
@@ -130,7 +130,7 @@ export class GossipRequests {
 
   #query({ requestId, query, parameters }: Request & { readonly kind: 'query' }, now: MonotonicMs): void {
     const { notify, reply } = this.#host;
-    const problem = problemOf(parameters) ?? (this.#callers.has(query) ? `query ${query} is open already` : undefined);
+    const problem = problemOf(parameters) ?? (this.#callers.has(query) ? `query ${query} is already open` : undefined);
     if (problem !== undefined) return this.#answer(requestId, problem);
     const opened = this.openQuery(
       ownQueryOf(parameters),
@@ -157,7 +157,7 @@ export class GossipRequests {
 function problemOf({ name, payload, tags }: QueryParameters): string | undefined {
   if (name === '') return 'a query needs a name';
   if (name.startsWith(INTERNAL_PREFIX) && (name !== PING || payload.length > 0))
-    return `queries whose names begin with ${INTERNAL_PREFIX} are Serf's own`;
+    return `query names that start with ${INTERNAL_PREFIX} are reserved by Serf`;
   for (const [tag, expression] of tags ?? [])
     if (compilePattern(expression) === undefined)
       return `the filter of tag ${tag} is not a valid regular expression: ${expression}`;

@@ -94,7 +94,7 @@ export class KeyQueryHandler {
   #apply(operation: Change, payload: Uint8Array | undefined): string | undefined {
     const keyring = this.#options.keyring();
     if (keyring.isEmpty) return 'No keyring to modify (encryption not enabled)';
-    if (this.#pending.size >= SAVES_MAX) return 'too many keyring changes are under way';
+    if (this.#pending.size >= SAVES_MAX) return 'too many keyring changes are in progress';
     const request = payload === undefined ? undefined : decodeQueryPayload(payload);
     // Serf sends no answer here.
     if (request?.kind !== 'keyRequest') return 'the key request cannot be read';

@@ -63,6 +63,8 @@ const NO_TAGS: ReadonlyMap<string, string> = new Map();
 
 export class MemberRecords {
   readonly clock: LamportClock = new LamportClock();
+  /** When members became `leaving`, the earliest first. `LeaveStages` removes the entries. */
+  readonly leavingSince: Map<string, MonotonicMs> = new Map();
   readonly #config: SerfConfig;
   readonly #tags: TagReader;
   readonly #notify: (event: SerfEvent) => void;
@@ -134,7 +136,7 @@ export class MemberRecords {
     const held = this.#records.get(member.name);
     const record = held ?? this.#create(member.name, now);
     const isBack = held === undefined || !isPresent(held);
-    if (held === undefined) this.#applyBufferedIntent(record);
+    if (held === undefined) this.#applyBufferedIntent(record, now);
     else {
       if (isBack) held.presentSince = now;
       held.status = 'alive';
@@ -205,7 +207,7 @@ export class MemberRecords {
     if (isStaying) return 'refute';
     record.statusTime = lamportTime;
     record.isReturning = false;
-    if (record.status === 'alive') this.#setStatus(record, 'leaving');
+    if (record.status === 'alive') this.#setLeaving(record, now);
     else if (record.status === 'failed') {
       this.#setStatus(record, 'left');
       this.#report('memberLeft', record);
@@ -289,11 +291,17 @@ export class MemberRecords {
     return record;
   }
 
-  #applyBufferedIntent(record: MemberRecord): void {
+  #applyBufferedIntent(record: MemberRecord, now: MonotonicMs): void {
     const intent = this.#intents.get(record.name);
     if (intent === undefined) return;
     record.statusTime = intent.lamportTime;
-    if (intent.kind === 'leave') record.status = 'leaving';
+    if (intent.kind === 'leave') this.#setLeaving(record, now);
+  }
+
+  #setLeaving(record: MemberRecord, now: MonotonicMs): void {
+    this.#setStatus(record, 'leaving');
+    this.leavingSince.delete(record.name);
+    this.leavingSince.set(record.name, now);
   }
 
   #adopt(record: MemberRecord, member: SwimMember, isBack: boolean): void {

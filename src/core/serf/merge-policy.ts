@@ -47,7 +47,7 @@ export class MergePolicy {
   refuseAlive(claim: SwimClaim): string | undefined {
     if (claim.name === this.#selfName) return undefined;
     if (this.#validatesNames && !VALID_NAME.test(claim.name))
-      return `the name ${JSON.stringify(claim.name)} may only have letters, digits, dashes and dots`;
+      return `the name ${JSON.stringify(claim.name)} may only contain letters, digits, dashes and dots`;
     if (this.#mergeFilter === undefined) return undefined;
     const held = this.#held(claim.name);
     if (held !== undefined && equalBytes(held.meta, claim.meta)) return undefined;

@@ -245,7 +245,7 @@ export class NameClaimExchange {
 
   #onOlder(claimant: Claimant, now: MonotonicMs): void {
     claimant.state = 'beaten';
-    if (claimant.hasOurData) this.#lose(claimant, 'runs an older version, which never gives way');
+    if (claimant.hasOurData) this.#lose(claimant, 'runs an older version, which never yields');
     else this.#host.onOlder(claimant.theirs, now);
   }
 

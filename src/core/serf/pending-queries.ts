@@ -96,7 +96,7 @@ export class PendingQueries {
     if (problem !== undefined) return { kind: 'refused', reason: problem };
     const self = this.#memberRecords.get(this.#config.swim.name);
     if (self === undefined)
-      return { kind: 'refused', reason: 'this node does not gossip yet: wait until it has started' };
+      return { kind: 'refused', reason: 'gossip has not started on this node yet: wait until it has' };
     const timeoutMs = ownQuery.timeoutMs ?? this.defaultTimeoutMs();
     const query: Query = {
       kind: 'query',
@@ -178,7 +178,7 @@ export class PendingQueries {
       return `relayFactor is ${relayFactor}; it must be a whole number from 0 to ${RELAY_FACTOR_MAX}`;
     if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= QUERY_TIMEOUT_MS_MAX))
       return `the timeout is ${timeoutMs} ms; it must be above 0 and at most ${QUERY_TIMEOUT_MS_MAX}`;
-    if (this.#open.size >= OPEN_QUERIES_MAX) return `${OPEN_QUERIES_MAX} queries of this node are open already`;
+    if (this.#open.size >= OPEN_QUERIES_MAX) return `this node already has ${OPEN_QUERIES_MAX} open queries`;
     return undefined;
   }
 }

@@ -133,10 +133,10 @@ export class QueryHandler {
   /** Sends the application's one response to the query with this `token`. Returns why not, or undefined. */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {
     const asked = this.#unanswered.get(token);
-    if (asked === undefined) return 'the query is unknown, was answered already, or has ended';
+    if (asked === undefined) return 'the query is unknown, was already answered, or has expired';
     if (now > asked.deadline) {
       this.#unanswered.delete(token);
-      return `the query's deadline has passed by ${Math.ceil(now - asked.deadline)} ms`;
+      return `the query's deadline passed ${Math.ceil(now - asked.deadline)} ms ago`;
     }
     const problem = this.#respond(asked.query, { flags: 0, payload }, send);
     if (problem === undefined) this.#unanswered.delete(token);
@@ -180,7 +180,7 @@ export class QueryHandler {
     const asker = this.#memberRecords.atBytes(query.address, query.port);
     const claimant = asker === undefined ? this.#claimantOf(query) : undefined;
     if (asker === undefined && claimant === undefined)
-      return `no member has the address to which ${query.sourceNode} wants the response`;
+      return `no member has the response address that ${query.sourceNode} specified`;
     const { lamportTime, id } = query;
     const from = this.#config.swim.name;
     const response: QueryResponse = { kind: 'queryResponse', lamportTime, id, from, ...answer };

@@ -155,7 +155,9 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       memberRecords: this.#memberRecords,
       broadcasts: this.#broadcasts,
       reply: (requestId, outcome) => this.#reply(requestId, outcome),
-      leaveGossip: (now) => this.#stepSwim({ kind: 'leave', requestId: this.#expectReply({ kind: 'leave' }) }, now),
+      leaveGossip: ({ isDirect }, now) =>
+        this.#stepSwim({ kind: 'leave', requestId: this.#expectReply({ kind: 'leave' }), isDirect }, now),
+      send,
     });
     this.#formerMembers = new FormerMembers({
       config,

@@ -65,7 +65,7 @@ const BETWEEN_WARNINGS_MS = 30_000;
 /** Size of message headers and encryption around a set. */
 const ANSWER_OVERHEAD_BYTES = 2_048;
 
-export const NO_ROOM = 'the limit for the tags of all members together is reached';
+export const NO_ROOM = "the limit on the total size of all members' tags has been reached";
 
 export class TagFetcher {
   readonly #host: TagFetcherHost;
@@ -178,7 +178,7 @@ export class TagFetcher {
     const answer = decodeTagSetMessage(bytes);
     if (answer?.kind !== 'tagSetAnswer' || answer.digest !== digest.text) {
       this.refused += 1;
-      return this.#onFailed(want, 'the answer does not match the request', now);
+      return this.#onFailed(want, 'the response does not match the request', now);
     }
     if (answer.set === undefined) return this.#onFailed(want, 'the contacted node does not have them', now);
     const refusal = this.#host.accept(want.node, digest, want.carried, answer.set);

@@ -108,7 +108,7 @@ export class TagStore {
       const reason =
         digest === undefined
           ? 'their digest has a format that this version does not know'
-          : `they have ${digest.size} bytes, and this node accepts ${this.#host.bytesMax}`;
+          : `their size is ${digest.size} bytes, but this node accepts at most ${this.#host.bytesMax}`;
       this.#fetcher.giveUp(node, text, reason);
       return { tags: gossiped, isComplete: false };
     }

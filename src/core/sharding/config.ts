@@ -116,7 +116,7 @@ export function validateShardingConfig(config: ShardingConfig): string[] {
   }
   if (!Number.isInteger(config.shardCount)) problems.push('shardCount must be a whole number');
   if (config.renewIntervalMs * 3 > config.leaseMs) {
-    problems.push('renewIntervalMs must be at most a third of leaseMs, so that a lost renewal costs nothing');
+    problems.push('renewIntervalMs must be at most a third of leaseMs, so that the lease survives a lost renewal');
   }
   if (config.silentAfterMs <= config.renewIntervalMs) problems.push('silentAfterMs must be above renewIntervalMs');
   if (config.silentAfterMs > config.leaseMs) problems.push('silentAfterMs must not be above leaseMs');

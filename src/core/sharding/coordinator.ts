@@ -146,7 +146,7 @@ export class Coordinator {
   /** The plan for a hypothetical change, or why there is none. Changes nothing. */
   whatIf({ without, joined, change }: ShardWhatIf, now: number): ShardPlanReport | SettingsProblem {
     const candidates = this.#candidates;
-    if (candidates === undefined) return { problem: 'the leader has made no plan yet: ask again in a second' };
+    if (candidates === undefined) return { problem: 'the leader has not computed a plan yet: try again in a second' };
     const { active, settings } = this.#maps;
     const changed = changedSettings(settings, change, active);
     if ('problem' in changed) return changed;
@@ -230,9 +230,9 @@ export class Coordinator {
   unsettled(now: number): string | undefined {
     if (this.#maps.pending !== undefined || this.#inFlight !== undefined) return 'shards are moving';
     const { failing } = this.#applications;
-    if (failing !== undefined) return `the application of node ${failing} does not work`;
+    if (failing !== undefined) return `the application on node ${failing} is unhealthy`;
     const silent = this.#grants.silentOwner(this.#maps.active?.owners ?? [], now);
-    if (silent !== undefined) return `node ${silent} owns shards and does not renew its lease`;
+    if (silent !== undefined) return `node ${silent} owns shards but is not renewing its lease`;
     return this.#isPlanDone && !this.#grants.hasChanged ? undefined : 'shards are about to move';
   }
 

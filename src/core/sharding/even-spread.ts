@@ -33,7 +33,11 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
     handOut(ownerOf, undefined, [...quotas]);
     return ownerOf;
   }
+  const isBalanced =
+    targets.length === before.loads.length &&
+    targets.every(({ from }, i) => from === i && before.loads[i] === quotas[i]);
   const ownerOf = before.ownerOf.slice();
+  if (isBalanced) return ownerOf;
   const lacks = targets.map(({ from }, i) => {
     const quota = quotas[i] as number;
     return quota - Math.min(quota, from < 0 ? 0 : (before.loads[from] as number));

@@ -53,6 +53,8 @@ export class OwnShards {
   #status: Uint8Array = new Uint8Array(0);
   #epochs: Float64Array = new Float64Array(0);
   #numbering: Numbering = { shardCount: 0 };
+  /** No map has given this process a shard yet. */
+  #isBlank = true;
   #servingCount = 0;
   #loadingCount = 0;
   #edition: ServingEdition = { shardCount: 0 };
@@ -109,18 +111,24 @@ export class OwnShards {
     let isLost = false;
     this.#servingCount = 0;
     this.#loadingCount = 0;
-    for (let shard = 0; shard < slots; shard++) {
-      const byActive = active !== undefined && active.ownerOf[shard] === mine;
+    const [status, ownerOf] = [this.#status, active?.ownerOf];
+    const mayServeOthers = [undefined, false, true].some((byPending) => this.#rules.mayServe(false, byPending));
+    const [first, end] = this.#isBlank && !mayServeOthers ? findSpan(ownerOf, mine) : [0, slots];
+    this.#isBlank &&= first === end;
+    for (let shard = first; shard < end; shard++) {
+      const byActive = ownerOf !== undefined && ownerOf[shard] === mine;
+      const before = status[shard] as number;
+      // Most shards belong to other nodes, before and after.
+      if (!byActive && before === NOT_MINE && !mayServeOthers) continue;
       // A shard that the pending map does not have counts as lost.
       const byPending = pending === undefined ? undefined : pending.ownerOf[slotInPending(shard)] === mineNext;
-      const before = this.#status[shard] as number;
       if (this.#rules.mayServe(byActive, byPending)) {
-        const epoch = (byActive ? (active.epochs[shard] as number) : 0) as LogIndex;
+        const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
         this.#keep(shard as ShardId, epoch, formerOwner, started);
         continue;
       }
       const after = afterLoss(before, byActive);
-      this.#status[shard] = after;
+      status[shard] = after;
       if (after === DRAINED) drainedCount += 1;
       if (after === DRAINING || after === LEFT) toRelease.push(shard as ShardId);
       if (before === DRAINING && after === LEFT) isLost = true;
@@ -219,11 +227,8 @@ export class OwnShards {
     const isRunning = isSame && (was === SERVING || was === LOADING);
     if (!isRunning) {
       const isResumed = isSame && (was === DRAINING || was === DRAINED);
-      let group = started.find((one) => one.epoch === epoch && one.isResumed === isResumed);
-      if (group === undefined) {
-        group = { epoch, isResumed, shards: [], from: [] };
-        started.push(group);
-      }
+      const last = started[started.length - 1];
+      const group = last?.epoch === epoch && last.isResumed === isResumed ? last : findGroup(started, epoch, isResumed);
       group.shards.push(shard);
       group.from.push(isResumed ? { node: this.#self.node, boot: this.#self.boot, epoch } : formerOwner(shard));
     }
@@ -268,6 +273,20 @@ export class OwnShards {
   }
 }
 
+/** The first shard of that owner, and the one after its last. */
+function findSpan(ownerOf: Uint16Array | undefined, owner: number): readonly [number, number] {
+  return ownerOf?.includes(owner) === true ? [ownerOf.indexOf(owner), ownerOf.lastIndexOf(owner) + 1] : [0, 0];
+}
+
+/** Adds the group if it is missing. */
+function findGroup(started: Starting[], epoch: LogIndex, isResumed: boolean): Starting {
+  const found = started.find((one) => one.epoch === epoch && one.isResumed === isResumed);
+  if (found !== undefined) return found;
+  const group: Starting = { epoch, isResumed, shards: [], from: [] };
+  started.push(group);
+  return group;
+}
+
 /** From a slot of `numbering` to the slot of the same shard in `map`; -1 if the shard is not there. */
 function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: number) => number {
   if (map === undefined) return () => -1;
@@ -302,11 +321,12 @@ function formerOwners(
   map: ShardMap | undefined,
   slotIn: (slot: number) => number,
 ): (shard: ShardId) => FormerOwner | undefined {
+  if (map === undefined) return () => undefined;
   const known = new Map<OwnerPair, Map<number, FormerOwner>>();
   return (shard) => {
     const slot = slotIn(shard);
     const owner = ownerIn(map, slot);
-    if (map === undefined || owner === undefined) return undefined;
+    if (owner === undefined) return undefined;
     const epoch = map.epochs[slot] as LogIndex;
     const ofOwner = known.get(owner) ?? new Map<number, FormerOwner>();
     known.set(owner, ofOwner);
@@ -321,6 +341,7 @@ function ownerIn(map: Pick<PendingMap, 'owners' | 'ownerOf'> | undefined, shard:
 }
 
 function countOf(status: Uint8Array, wanted: number): number {
+  if (!status.includes(wanted)) return 0;
   let count = 0;
   for (const one of status) if (one === wanted) count += 1;
   return count;

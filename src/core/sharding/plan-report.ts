@@ -271,12 +271,13 @@ function sum(numbers: readonly number[]): number {
 function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, settings: ShardSettings): string[] {
   const notes: string[] = [];
   if (isPaused === true)
-    notes.push('moves are paused: those that can wait begin when the last pause has ended; funkctl pause lists them');
+    notes.push('moves are paused: non-urgent moves start when the last pause ends; funkctl pause lists the pauses');
   const update = traits && atMs !== undefined ? rollingUpdate(candidates, traits, { atMs, arrivals }) : undefined;
   if (atMs !== undefined && update !== undefined) {
     const seconds = Math.ceil((update.restsAtMs - atMs) / 1_000);
     notes.push(
-      `a rolling update is under way: new nodes get the shards of nodes that stop, and take their shares in ${seconds} s unless another one starts before`,
+      'a rolling update is in progress: new nodes take over the shards of nodes that stop, and ' +
+        `receive their full share in ${seconds} s unless another node starts first`,
     );
   }
   const excluded = new Set(settings.excluded);
@@ -284,12 +285,14 @@ function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, 
   const zones = new Set(takers.map((node) => traits?.get(node)?.zone ?? ''));
   const copies = settings.replicas + 1;
   if (takers.length < copies)
-    notes.push(`the settings ask for ${copies} copies of each shard, but only ${takers.length} nodes take shards`);
+    notes.push(`the settings require ${copies} copies of each shard, but only ${takers.length} nodes accept shards`);
   else if (zones.size > 1 && zones.size < copies)
     notes.push(`there are ${copies} copies of each shard and only ${zones.size} zones: some copies share a zone`);
   for (const node of new Set(settings.pins.map((pin) => pin.node))) {
     if (!takers.includes(node))
-      notes.push(`shards are pinned to ${node}, which takes no shards at present: they are placed like others`);
+      notes.push(
+        `shards are pinned to ${node}, which currently accepts no shards: they are placed as if they were not pinned`,
+      );
   }
   return notes;
 }

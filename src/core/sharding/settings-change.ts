@@ -94,25 +94,31 @@ function resizedSettings(
   resize: ShardResize,
   map: Numbering | undefined,
 ): Partial<ShardSettings> | string {
-  if (map === undefined) return 'there is no shard map yet, so its number of shards cannot change';
+  if (map === undefined) return 'there is no shard map yet, so the shard count cannot be changed';
   const { shardCount, nextShardCount } = map;
   const isAgreed = settings.nextShardCount !== 0;
   switch (resize.kind) {
     case 'begin':
       if (isAgreed || nextShardCount !== undefined)
-        return `a change to ${nextShardCount ?? settings.nextShardCount} shards is under way: end it with --done or --abort`;
+        return (
+          `a change to ${nextShardCount ?? settings.nextShardCount} shards is ` +
+          'in progress: finish it with --done or --abort'
+        );
       if (!isWhole(resize.to, 1, SHARD_COUNT_MAX - shardCount))
-        return `old and new shards exist together during the change, at most ${SHARD_COUNT_MAX}: beside ${shardCount} there can be ${SHARD_COUNT_MAX - shardCount}`;
-      if (resize.to === shardCount) return `there are ${shardCount} shards already`;
+        return (
+          `old and new shards coexist during the change, and their total must not exceed ${SHARD_COUNT_MAX}: ` +
+          `with ${shardCount} existing shards, the new count can be at most ${SHARD_COUNT_MAX - shardCount}`
+        );
+      if (resize.to === shardCount) return `there are already ${shardCount} shards`;
       return { shardCount, nextShardCount: resize.to };
     case 'done':
-      if (!isAgreed) return 'no change of the number of shards is under way';
+      if (!isAgreed) return 'no change of the shard count is in progress';
       if (nextShardCount !== settings.nextShardCount)
         return 'the new shards have no owners yet: try again in a few seconds';
       // Rules for single shards were made for those that end here.
       return { shardCount: nextShardCount, nextShardCount: 0, shardCosts: [], pins: [], avoided: [] };
     case 'abort':
-      if (!isAgreed) return 'no change of the number of shards is under way';
+      if (!isAgreed) return 'no change of the shard count is in progress';
       return { shardCount, nextShardCount: 0 };
   }
 }

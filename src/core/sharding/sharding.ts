@@ -125,6 +125,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#drain !== undefined;
   }
 
+  /** Leader only: no shards are moving, and no node may get any. */
+  get hasNoCandidates(): boolean {
+    return this.#leading?.coordinator.hasNobody === true && this.#maps.pending === undefined;
+  }
+
   /** A new object whenever a result of `serving` may have changed. */
   get servingEdition(): ServingEdition {
     return this.#shards.edition;

@@ -207,21 +207,21 @@ export function validateSwimConfig(config: SwimConfig): string[] {
     }
   }
   if (config.name.length === 0 || config.name.length > NAME_BYTES_MAX) {
-    problems.push(`name must have 1 to ${NAME_BYTES_MAX} characters`);
+    problems.push(`name must be 1 to ${NAME_BYTES_MAX} characters long`);
   }
   if (!IPV4.test(config.advertise.host) && !IPV6.test(config.advertise.host)) {
-    problems.push('advertise must hold an IP address');
+    problems.push('advertise must contain an IP address');
   }
   if (config.advertise.port < 1 || config.advertise.port > 65_535)
-    problems.push('advertise must hold a port from 1 to 65535');
+    problems.push('advertise must contain a port from 1 to 65535');
   if (config.networksAllowed.length > 0 && !isHostIn(config.advertise.host, config.networksAllowed))
-    problems.push('advertise must lie in one of networksAllowed');
+    problems.push('advertise must be in one of networksAllowed');
   if (config.probeTimeoutMs >= config.probeIntervalMs) problems.push('probeTimeoutMs must be below probeIntervalMs');
   for (const [at, key] of config.keys.entries()) {
     const problem = keyProblem(key);
     if (problem !== undefined) problems.push(`key ${at + 1} has ${key.length} bytes: ${problem}`);
   }
-  if (config.keys.length > KEYS_MAX) problems.push(`keys must be at most ${KEYS_MAX}, not ${config.keys.length}`);
-  if (utf8(config.label).length > LABEL_BYTES_MAX) problems.push(`label must have at most ${LABEL_BYTES_MAX} bytes`);
+  if (config.keys.length > KEYS_MAX) problems.push(`at most ${KEYS_MAX} keys are allowed, not ${config.keys.length}`);
+  if (utf8(config.label).length > LABEL_BYTES_MAX) problems.push(`label must not exceed ${LABEL_BYTES_MAX} bytes`);
   return problems;
 }

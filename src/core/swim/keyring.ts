@@ -64,7 +64,7 @@ export class Keyring {
 
   /** Takes these keys in place of all. Returns why it was refused, or undefined. */
   replace(keys: readonly Uint8Array[]): string | undefined {
-    if (this.isEmpty) return 'gossip is not encrypted yet, and a first key needs a restart';
+    if (this.isEmpty) return 'gossip is not encrypted yet, and adding the first key requires a restart';
     const next = new Keyring([]);
     for (const key of keys) {
       const problem = next.install(key);

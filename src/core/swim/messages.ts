@@ -28,7 +28,8 @@ export type SwimInput =
    */
   | { readonly kind: 'setMeta'; readonly meta: Uint8Array; readonly advertise?: Endpoint }
   /** Spreads `dead` about this node, from this node. The reply `left` comes when that is spread, without other members at once, or at the time limit. */
-  | { readonly kind: 'leave'; readonly requestId: RequestId }
+  /** `isDirect`: send the leave to every present member, and reply without waiting for gossip. */
+  | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }
   /** The answer to `askPort`. `isRefused`: the host has refused both; false when it was silent, too. */
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
   /** Another layer suspects a member: start a suspicion now, by the ordinary rules. */

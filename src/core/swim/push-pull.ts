@@ -170,7 +170,7 @@ export class PushPulls {
         return;
       }
       if (message.kind !== 'pushPull') {
-        fail(`the peer answered with a message of kind ${message.kind}`, true);
+        fail(`the peer responded with a message of kind ${message.kind}`, true);
         return;
       }
       const refusal = this.#onRemoteState({ ...message, join }, peer);

@@ -55,8 +55,8 @@ const UNANSWERED: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled'
 /** Texts for errors that operators can correct; for all others the detail that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
   noKeyFits: 'the gossip keys differ',
-  encrypted: 'it encrypts gossip, and this node has no key: secured clusters are joined with --token',
-  notEncrypted: 'it does not encrypt gossip, and this node has a key',
+  encrypted: 'it encrypts gossip, but this node has no key: use --token to join a secured cluster',
+  notEncrypted: 'it does not encrypt gossip, but this node has a key',
   labelled: 'the gossip labels differ',
   unlabelled: 'the gossip labels differ',
 };
@@ -160,7 +160,7 @@ export class Streams {
     this.#context.stats.bytesReceived += bytes.length;
     stream.received += bytes.length;
     if (stream.received > stream.bytesMax) {
-      this.#fail(stream, { reason: 'tooLarge', detail: 'the answer is too long' });
+      this.#fail(stream, { reason: 'tooLarge', detail: 'the response is too large' });
       return;
     }
     const before = stream.decoder.buffered;

@@ -20,11 +20,12 @@ import { randomBetween } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { RequestId } from '../../model/ids.ts';
 import type { SwimStats } from '../../model/node-stats.ts';
-import { encodeUser } from '../../wire/memberlist/messages.ts';
+import { encodeDead, encodeUser } from '../../wire/memberlist/messages.ts';
 import type { Alive, DatagramMessage, Dead, Suspect } from '../../wire/memberlist/messages.ts';
 import { decodePacket } from '../../wire/memberlist/packet.ts';
 import { encodeStreamUser, type StreamMessage } from '../../wire/memberlist/stream.ts';
 import { PingResponder } from './ping-responder.ts';
+import { isPresent } from './claim.ts';
 import { validateSwimConfig } from './config.ts';
 import { SwimContext } from './context.ts';
 import type { SwimOptions } from './context.ts';
@@ -173,7 +174,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     const onMessage = (message: StreamMessage): void => {
       if (message.kind === 'user') client.onAnswer(message.bytes, this.#context.now);
       else
-        onFailed(message.kind === 'err' ? `the peer refused: ${message.error}` : 'the peer sent an unexpected answer');
+        onFailed(
+          message.kind === 'err' ? `the peer refused: ${message.error}` : 'the peer sent an unexpected response',
+        );
     };
     const options = { client: { onMessage, onFailed }, deadline, isPatient, bytesMax: answerBytesMax };
     this.#streams.open(to, encodeStreamUser(bytes), options);
@@ -228,6 +231,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
         break;
       case 'leave':
         this.#leave(input.requestId);
+        if (input.isDirect === true) this.#sendLeaveDirectly();
         break;
       case 'portAsked':
         this.#refusals.onPortAsked(input.ask, input.isRefused);
@@ -394,6 +398,14 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     // The broadcast also counts as done when a newer update about this node has replaced it.
     this.#memberUpdates.onDead(accusation, undefined, () => this.#endLeave(true));
     if (table.presentCount === 0) this.#endLeave(true);
+  }
+
+  #sendLeaveDirectly(): void {
+    const { config, table } = this.#context;
+    const { incarnation } = this.#memberUpdates;
+    const message = encodeDead({ kind: 'dead', node: config.name, incarnation, from: config.name });
+    for (const row of table.rows()) if (isPresent(row.state)) this.#outbox.send(row.endpoint, message);
+    this.#endLeave(true);
   }
 
   #endLeave(complete: boolean): void {

@@ -20,11 +20,13 @@ export function adminCredential(folder: string): Credential {
   const kept = identity.read();
   if (kept === undefined)
     throw new NothingToRecoverError(
-      `${identity.path} does not exist: ${folder} is not the data directory of a node of a secured cluster`,
+      `${identity.path} does not exist: ${folder} is not the data directory of a node in a secured cluster`,
     );
   const { authority, material } = kept;
   if (authority === undefined)
-    throw new NothingToRecoverError(`${identity.path} has no key of the authority, which only voters have: use one`);
+    throw new NothingToRecoverError(
+      `${identity.path} does not contain the CA key, which only voters have: use a voter's data directory`,
+    );
   const { privateKey, publicKey } = newKeyPair();
   const named = { kind: 'user', domain: kept.identity.domain, user: ROOT } as const;
   return {

@@ -21,6 +21,7 @@ import {
   setDirectoryAside,
 } from '../storage/data-directory.ts';
 import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts';
+import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
 import { beginAnew, type BegunCluster, namesAlone, namesTogether } from './new-cluster.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
@@ -72,10 +73,10 @@ export function inspectDirectory(folder: string): Inspection {
   checkCall({ folder: text }, folder);
   if (isMoveUnderWay(new SystemDisk(), folder)) {
     const what = `a command that moves the data in ${folder} was interrupted`;
-    throw new NothingToRecoverError(`${what}: give it again, or start the node, and it is brought to its end`);
+    throw new NothingToRecoverError(`${what}: run it again, or start the node, to complete it`);
   }
   const { identity, clusterId, log } = readDirectory(folder);
-  if (identity === undefined) throw new NothingToRecoverError(`${folder} holds no node`);
+  if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
   const { nodeId, dataId } = identity;
   const { hardState, commitHint, snapshot } = log;
   const snapshotIndex = snapshot?.meta.lastLog.index;
@@ -85,7 +86,7 @@ export function inspectDirectory(folder: string): Inspection {
 /** Throws when there is no data of a node, not even damaged. */
 export function refuseWithoutNode(folder: string): void {
   checkCall({ folder: text }, folder);
-  if (!holdsNode(folder)) throw new NothingToRecoverError(`${folder} holds no node`);
+  if (!holdsNode(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
 }
 
 /** At its next start the node is a new member, with the same id if that was readable or is given with `--node-id`. */
@@ -111,6 +112,13 @@ export interface SharedBeginning {
   readonly backup: BackupFile;
 }
 
+export interface FloorOptions {
+  /**
+   * The time from which the first fencing tokens are computed. Set it if the clock is wrong. Default: the current time.
+   */
+  readonly tokenFloor?: Date | undefined;
+}
+
 /** `finished`: an interrupted earlier run was completed, and nothing else was done. */
 export type Outcome =
   | (BegunCluster & { readonly kind: 'begun' })
@@ -119,37 +127,53 @@ export type Outcome =
 /**
  * Makes the node the only voter of a new cluster with the old state, or one of the voters of `shared`. The old data is kept in `quarantine/`.
  * Entries that may not have been committed count as committed from then on. If the process is killed, the directory has either the old or the new
- * data: run the command again.
+ * data: run the command again. Rejects with `TokenFloorError` when the clock is evidently wrong.
  */
-export async function forceNewCluster(folder: string, shared?: SharedBeginning): Promise<Outcome> {
-  checkCall({ folder: text, shared: optional(fields({ peers: listOf(text), backup: fields({}) })) }, folder, shared);
+export async function forceNewCluster(
+  folder: string,
+  shared?: SharedBeginning,
+  options: FloorOptions = {},
+): Promise<Outcome> {
+  checkCall(
+    {
+      folder: text,
+      shared: optional(fields({ peers: listOf(text), backup: fields({}) })),
+      options: fields({ tokenFloor: optional(VALID_DATE) }),
+    },
+    folder,
+    shared,
+    options,
+  );
   return await holdingLock(folder, () => {
     const disk = new SystemDisk();
     if (finishMovingAside(disk, folder)) return { kind: 'finished', now: inspectDirectory(folder) };
     const { identity } = peekDirectory(folder);
-    if (identity === undefined) throw new NothingToRecoverError(`${folder} holds no node`);
+    if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
     const { nodeId } = identity;
     const copy = shared?.backup ?? copyOf(folder);
+    const now = Date.now();
+    const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: copy.takenAt });
     const names = shared === undefined ? namesAlone(nodeId) : namesTogether(shared.backup, shared.peers);
     // The same id and data id a second time would be a member that has forgotten its votes.
     if (shared !== undefined && isOf(folder, names.clusterId))
-      throw new NothingToRecoverError(`node ${nodeId} belongs to the new cluster ${names.clusterId} already: start it`);
-    const now = Date.now();
-    return {
-      kind: 'begun',
-      ...beginAnew(disk, folder, { nodeId, copy, names, replacesOld: true, now }, quarantineName(now)),
-    };
+      throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
+    const earlierIndex = highestSnapshotIndex(folder);
+    const beginning = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
+    return { kind: 'begun', ...beginAnew(disk, folder, beginning, quarantineName(now)) };
   });
 }
 
-export interface RestoreOptions {
-  /** Default: the id of the node in the backup. */
+export interface RestoreOptions extends FloorOptions {
+  /** The id of the restored node. Default: the id of the node that took the backup. */
   readonly nodeId?: NodeId | undefined;
-  /** Nodes that are restored from the same backup and create the cluster together; default: this node alone. */
+  /** The nodes that are restored from the same backup and create the cluster together. Default: this node alone. */
   readonly peers?: readonly NodeId[] | undefined;
 }
 
-/** Creates a new cluster from a backup, in an empty directory. Rejects with `DirectoryUnusableError` when it has data; nothing is changed then. */
+/**
+ * Creates a new cluster from a backup, in an empty directory. Rejects with `DirectoryUnusableError` when it has data, and with `TokenFloorError` when
+ * the clock is evidently wrong; nothing is changed then.
+ */
 export async function restoreBackup(
   folder: string,
   backup: BackupFile,
@@ -159,13 +183,13 @@ export async function restoreBackup(
     {
       folder: text,
       backup: fields({ takenBy: text, meta: fields({}) }),
-      options: fields({ nodeId: optional(text), peers: optional(listOf(text)) }),
+      options: fields({ nodeId: optional(text), peers: optional(listOf(text)), tokenFloor: optional(VALID_DATE) }),
     },
     folder,
     backup,
     options,
   );
-  const { nodeId = backup.takenBy, peers } = options;
+  const { nodeId = backup.takenBy, peers, tokenFloor } = options;
   // Checked before any file is created there, even the lock.
   if (!isMoveUnderWay(new SystemDisk(), folder)) refuseData(folder);
   makeFolder(folder);
@@ -173,8 +197,11 @@ export async function restoreBackup(
     const disk = new SystemDisk();
     if (finishMovingAside(disk, folder)) return { kind: 'finished', now: inspectDirectory(folder) };
     refuseData(folder);
+    const now = Date.now();
+    const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
     const names = peers === undefined ? namesAlone(nodeId) : namesTogether(backup, peers);
-    const beginning = { nodeId, copy: backup, names, replacesOld: false, now: Date.now() };
+    const earlierIndex = highestSnapshotIndex(folder);
+    const beginning = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex };
     return { kind: 'begun', ...beginAnew(disk, folder, beginning, undefined) };
   });
 }
@@ -190,7 +217,7 @@ async function holdingLock<T>(folder: string, work: () => T): Promise<T> {
 
 function copyOf(folder: string): Backup {
   const { identity, clusterId, log } = readDirectory(folder);
-  if (identity === undefined) throw new NothingToRecoverError(`${folder} holds no node`);
+  if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);
   const copy = copyOfLog(log, clusterId);
   if (copy === undefined) throw new NothingToRecoverError(`the node in ${folder} has never belonged to a cluster`);
   return { ...copy, takenBy: identity.nodeId, takenAt: Date.now() };
@@ -207,9 +234,13 @@ function isOf(folder: string, clusterId: ClusterId): boolean {
 }
 
 function refuseData(folder: string): void {
-  const found = existsSync(folder) ? readdirSync(folder).filter((name) => !NO_DATA.includes(name)) : [];
+  const isData = (name: string): boolean => !NO_DATA.includes(name) && !name.startsWith('LOCK.');
+  const found = existsSync(folder) ? readdirSync(folder).filter(isData) : [];
   // An identity without a log: its data was set aside.
   if (found.every((name) => name === 'IDENTITY')) return;
-  const advice = 'name an empty directory, or set the data aside first (funknode recover rejoin)';
-  throw new DirectoryUnusableError(folder, `it holds ${found.join(', ')}, and a restore overwrites nothing: ${advice}`);
+  const advice = 'use an empty directory, or set the data aside first (funknode recover rejoin)';
+  throw new DirectoryUnusableError(
+    folder,
+    `it contains ${found.join(', ')}, and a restore never overwrites data: ${advice}`,
+  );
 }

@@ -1,8 +1,8 @@
 /** The way back for who has forgotten the password of `root`: whoever can write into the data directory of a voter may set another. */
 import { randomBytes } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkCall, text } from '../../base/arguments.ts';
+import { writeDurablySync } from '../storage/durable-files.ts';
 import { inspectDirectory } from './offline-recovery.ts';
 
 /** The node takes the password from there when it starts, and deletes the file. */
@@ -14,9 +14,6 @@ export function newRootPassword(folder: string): string {
   checkCall({ folder: text }, folder);
   inspectDirectory(folder);
   const password = randomBytes(PASSWORD_BYTES).toString('base64url');
-  const path = join(folder, ROOT_PASSWORD_FILE);
-  // The mode counts only for a file that is new.
-  rmSync(path, { force: true });
-  writeFileSync(path, password, { mode: 0o600, flag: 'wx', flush: true });
+  writeDurablySync(join(folder, ROOT_PASSWORD_FILE), password);
   return password;
 }

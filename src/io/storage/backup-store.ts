@@ -1,7 +1,7 @@
 /** Writes backups to files: first under a temporary name, then verified by reading, then renamed. raft.md 14, R-5. */
 import { type Check, checkCall, kind, text } from '../../base/arguments.ts';
 import { randomBytes } from 'node:crypto';
-import { link, open, readFile, rename, unlink } from 'node:fs/promises';
+import { link, open, readFile, unlink } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DecodeError, FunkError } from '../../base/errors.ts';
@@ -9,6 +9,8 @@ import { logOfCopy, recoveredState } from '../../core/cluster/cluster.ts';
 import { type BackupFile, decodeBackup } from '../../wire/raft/backup-file.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import { DiskFailedError } from './disk-errors.ts';
+import { syncDirectory } from './durable-files.ts';
+import { renameAsync } from '../platform/files.ts';
 
 /** The file is not a complete backup, or has an unknown format. */
 export class BadBackupError extends FunkError {
@@ -21,12 +23,12 @@ export class BackupExistsError extends FunkError {
   readonly code = 'FUNK_BACKUP_EXISTS';
   readonly exitCode = 1;
   constructor(path: string) {
-    super(`${path} is there already, and a backup overwrites nothing: choose another name`);
+    super(`${path} already exists, and a backup never overwrites a file: choose another name`);
   }
 }
 
 const PIECES: Check = kind(
-  'pieces of bytes, to be iterated over',
+  'an iterable of byte chunks',
   (value) => typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
 );
 
@@ -41,7 +43,9 @@ export async function verifyBackup(path: string): Promise<BackupFile> {
   try {
     const { shardMapVersion } = recoveredState(logOfCopy(backup));
     if (shardMapVersion !== backup.mapVersion)
-      throw new DecodeError(`it names shard map ${backup.mapVersion} and holds ${shardMapVersion}`);
+      throw new DecodeError(
+        `its header specifies shard map ${backup.mapVersion}, but it contains map ${shardMapVersion}`,
+      );
   } catch (cause) {
     if (!(cause instanceof DecodeError)) throw cause;
     throw new BadBackupError(`the state in ${path} cannot be used: ${cause.message}`, { cause });
@@ -79,16 +83,9 @@ async function publish(draft: string, path: string): Promise<void> {
     await link(draft, path);
   } catch (error) {
     if (errnoOf(error) === 'EEXIST' || existsSync(path)) throw new BackupExistsError(path);
-    await attempt('renaming', draft, () => rename(draft, path));
+    await attempt('renaming', draft, () => renameAsync(draft, path));
   }
-  await attempt('syncing', path, async () => {
-    const folder = await open(dirname(path), 'r');
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
-  });
+  await attempt('syncing', path, () => syncDirectory(dirname(path)));
 }
 
 async function attempt<T>(operation: string, path: string, work: () => Promise<T>): Promise<T> {
@@ -100,5 +97,5 @@ async function attempt<T>(operation: string, path: string, work: () => Promise<T
 }
 
 function errnoOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
+  return (error as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
 }

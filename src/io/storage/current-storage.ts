@@ -7,6 +7,7 @@ import type { StorageStats } from '../../model/node-stats.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { openDefaultDataDirectory } from './data-slots.ts';
+import type { DirectoryLock } from './directory-lock.ts';
 import { IdentityMismatchError } from './disk-errors.ts';
 import { openMemoryStorage } from './memory-log.ts';
 import type { NodeStorage } from './node-storage.ts';
@@ -22,6 +23,8 @@ export interface StorageSettings {
   readonly nodeId: NodeId | undefined;
   /** Prefix of random node ids, for storage in memory. */
   readonly idPrefix: string;
+  /** The lock of `dataDir`, if the caller already holds it. */
+  readonly lock?: DirectoryLock | undefined;
 }
 
 /** Called when the free disk space changes, and when the log has failed. */
@@ -42,12 +45,12 @@ export class CurrentStorage {
 
   /** Rejects with the errors of `openDataDirectory`; then nothing is open or locked. */
   static async open(settings: StorageSettings): Promise<CurrentStorage> {
-    const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir } = settings;
+    const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir, lock } = settings;
     if (inMemory) return new CurrentStorage(openMemoryStorage({ nodeId, idPrefix }), undefined);
     const directory =
       dataDir === undefined
         ? await openDefaultDataDirectory(dataRoot, clusterName, { nodeId, walDir })
-        : await openDataDirectory(dataDir, { nodeId, walDir });
+        : await openDataDirectory(dataDir, { nodeId, walDir, lock });
     await refuseOtherCluster(directory, clusterName);
     return new CurrentStorage(directory, directory);
   }

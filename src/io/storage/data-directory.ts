@@ -1,7 +1,8 @@
 /**
  * A node's data directory: locked, identified, its log open. raft.md 11.1, 11.5.
  *
- *   LOCK        held by flock while the node runs; never deleted
+ *   LOCK        held while the node runs (`io/platform/file-lock.ts`)
+ *   BORROWED    present while a stand-in holds the lock (`borrowed-directory.ts`)
  *   IDENTITY    node id and data id; written once, at the first start
  *   CLUSTER     the cluster it belongs to; written once
  *   DISSOLVED   clusters that earlier members on it gave up as their only voters
@@ -10,8 +11,8 @@
  *   quarantine/ what was moved aside; never deleted by the program
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { memberId } from '../../model/ids.ts';
 import type { ClusterId, MemberId, NodeId, DataId } from '../../model/ids.ts';
 import { EMPTY_RECOVERED_LOG } from '../../model/log.ts';
@@ -30,6 +31,7 @@ import {
 } from '../../wire/raft/identity.ts';
 import type { Identity } from '../../wire/raft/identity.ts';
 import { parseSegmentFileName } from '../../wire/raft/segment.ts';
+import { isBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
 import { finishMovingAside, moveDataAside } from './quarantine.ts';
 import { DirectoryLock, lockHolder } from './directory-lock.ts';
 import {
@@ -39,20 +41,26 @@ import {
   DiskFailedError,
   DirectoryUnusableError,
   IdentityMismatchError,
+  StorageError,
 } from './disk-errors.ts';
 import { readWholeFile, writeFileDurably } from './disk-files.ts';
 import { DiskLog } from './disk-log.ts';
 import type { LogOpening } from './disk-log-messages.ts';
 import { recoverWal } from './disk-log-recovery.ts';
+import { makeDirectoryDurablySync } from './durable-files.ts';
 import { randomHex } from './node-storage.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { placeLog } from './log-folder.ts';
 import { SystemDisk } from './system-disk.ts';
+import { isInMissingHome } from '../platform/user.ts';
 
 const SEGMENT_BYTES: number = 16 * 1024 * 1024;
 const SEGMENT_BYTES_MIN: number = 64 * 1024;
 const FIRST_SEGMENT_BYTES: number = 1024 * 1024;
 const DISSOLVED = 'DISSOLVED';
+/** A stand-in releases its directory within a fraction of a second, unless its process is suspended. */
+const RECLAIM_MS = 5_000;
+const RECLAIM_RETRY_MS = 50;
 
 export interface DataDirectoryOptions {
   /** The value of `--node-id`; must match the id in the directory. Default: 16 random hex digits. */
@@ -97,18 +105,60 @@ export async function openDataDirectory(path: string, options: DataDirectoryOpti
   }
 }
 
-/** Locks an existing directory. */
+/** Locks an existing directory. A stand-in that has borrowed it is asked to release it. */
 export async function lockFolder(folder: string): Promise<DirectoryLock> {
-  const lock = await DirectoryLock.take(`${folder}/LOCK`);
+  const lock = (await tryLockFolder(folder)) ?? (await reclaimFolder(folder));
   if (lock === undefined) throw new DirectoryLockedError(folder, lockHolder(`${folder}/LOCK`));
   return lock;
 }
 
+/** Undefined if the directory is locked, even by a stand-in. */
+export async function tryLockFolder(folder: string): Promise<DirectoryLock | undefined> {
+  const lock = await DirectoryLock.take(`${folder}/LOCK`);
+  try {
+    // A stand-in whose process was killed leaves its mark behind.
+    if (lock !== undefined) unmarkBorrowed(folder);
+    return lock;
+  } catch (cause) {
+    lock?.release();
+    throw new DirectoryUnusableError(folder, (cause as Error).message, { cause });
+  }
+}
+
+/** Takes the lock from a stand-in. Undefined if no stand-in has the directory, or it does not release it in time. */
+export async function reclaimFolder(folder: string): Promise<DirectoryLock | undefined> {
+  if (!isBorrowed(folder)) return undefined;
+  for (const until = performance.now() + RECLAIM_MS; performance.now() < until; await delay(RECLAIM_RETRY_MS)) {
+    // Repeated, because another node's stand-in may take the directory first.
+    unmarkBorrowed(folder);
+    const lock = await tryLockFolder(folder);
+    if (lock !== undefined) return lock;
+  }
+  return undefined;
+}
+
+/** The member that a directory belongs to, read without the lock. Undefined if it has joined no cluster, or its files cannot be read. */
+export function readMembership(
+  folder: string,
+): { readonly member: MemberId; readonly clusterId: ClusterId } | undefined {
+  try {
+    const disk = new SystemDisk();
+    const [identity, clusterId] = [readIdentity(disk, folder), readCluster(disk, folder)];
+    return identity && clusterId && { member: memberId(identity.nodeId, identity.dataId), clusterId };
+  } catch (error) {
+    if (error instanceof StorageError) return undefined;
+    throw error;
+  }
+}
+
 export function makeFolder(folder: string): void {
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    makeDirectoryDurablySync(folder);
   } catch (cause) {
-    throw new DirectoryUnusableError(folder, cause instanceof Error ? cause.message : String(cause), { cause });
+    const advice = isInMissingHome(folder) ? '; this user has no home directory: set --data-dir or XDG_STATE_HOME' : '';
+    throw new DirectoryUnusableError(folder, `${cause instanceof Error ? cause.message : String(cause)}${advice}`, {
+      cause,
+    });
   }
 }
 
@@ -235,7 +285,7 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
   // With an identity but no log, the log may have been lost before the node joined a cluster: a new data id makes it a new member without votes.
   const identity = found !== undefined && isUsed ? found : writeIdentity(disk, folder, options, found);
   disk.syncFolder(folder);
-  disk.syncFolder(dirname(folder));
+  syncParent(disk, folder);
   const segmentBytes = Math.max(SEGMENT_BYTES_MIN, options.segmentBytes ?? SEGMENT_BYTES);
   const opening: LogOpening = {
     folder,
@@ -246,6 +296,16 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
     quarantineName: quarantineName((options.now ?? Date.now)()),
   };
   return { identity, isNew: !isUsed, opening };
+}
+
+/** The operator may have just created the directory. A parent that this user may enter but not read (mode 0711) cannot be synced. */
+function syncParent(disk: DiskPort, folder: string): void {
+  try {
+    disk.syncFolder(dirname(folder));
+  } catch (error) {
+    // The parent of a mount point may be on a read-only file system, which has nothing to sync.
+    if (!(error instanceof DiskFailedError && ['EACCES', 'EINVAL', 'EROFS'].includes(error.errno))) throw error;
+  }
 }
 
 /** Sets all data aside for a new member, which records the `abandoned` clusters. The log must be closed. */
@@ -300,7 +360,7 @@ function examine(
   const isUsed = hasLog(disk, folder);
   if (clusterId !== undefined && !isUsed) throw new DataLostError(folder);
   if (identity === undefined && (clusterId !== undefined || isUsed)) {
-    throw new DamagedLogError(`${folder}/IDENTITY`, 0, 'it is missing, though the directory holds data');
+    throw new DamagedLogError(`${folder}/IDENTITY`, 0, 'it is missing, although the directory contains data');
   }
   return { identity, clusterId, isUsed };
 }
@@ -309,7 +369,7 @@ function examine(
 function refuseLostCluster(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
   const { hardState, entries, snapshot } = log;
   if (clusterId !== undefined || (hardState.term === 0 && entries.length === 0 && snapshot === undefined)) return;
-  throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, though the log is that of a member of a cluster');
+  throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');
 }
 
 /** Folder name in `quarantine/` for data that is moved now. */

@@ -1,20 +1,34 @@
 /**
  * Default data directories: `<base>/funknode/<cluster-name>/<n>`, one for each node of that cluster on this machine. A starting node takes the
  * first one that no running node has locked, so a restarted node finds its own data. Directories of voters come first, and among them the one with
- * the most advanced log.
+ * the most advanced log. If no voter's directory is free, the node takes one back from a stand-in.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodeId } from '../../model/ids.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
-import { lockFolder, makeFolder, openDataDirectory, peekDirectory } from './data-directory.ts';
+import { isBorrowed } from './borrowed-directory.ts';
+import {
+  lockFolder,
+  makeFolder,
+  openDataDirectory,
+  peekDirectory,
+  readMembership,
+  reclaimFolder,
+  tryLockFolder,
+} from './data-directory.ts';
 import type { DataDirectory, DataDirectoryOptions } from './data-directory.ts';
-import { DirectoryLock } from './directory-lock.ts';
-import { DirectoryLockedError, DirectoryUnusableError } from './disk-errors.ts';
+import { DirectoryLock, lockHolder } from './directory-lock.ts';
+import { DirectoryUnusableError } from './disk-errors.ts';
 
 /** Choosing takes milliseconds; a process that holds the lock for longer hangs. */
 const CHOOSING_SECONDS_MAX = 10;
+const RETRY_MS_MIN = 25;
+const RETRY_MS_MAX = 400;
 const SLOTS_MAX = 1000;
+/** The lock beside the directories that a process holds while it chooses among them. */
+export const CHOOSING_LOCK = '.slots';
 
 export interface SlotChoice {
   readonly path: string;
@@ -36,13 +50,29 @@ export async function openDefaultDataDirectory(
 export async function chooseSlot(base: string, clusterName: string, nodeId?: NodeId): Promise<SlotChoice> {
   const folder = join(base, 'funknode', folderNameOf(clusterName));
   makeFolder(folder);
-  const choosing = await DirectoryLock.take(join(folder, '.slots'), CHOOSING_SECONDS_MAX);
-  if (choosing === undefined)
-    throw new DirectoryUnusableError(folder, `another node has been choosing for ${CHOOSING_SECONDS_MAX} s`);
+  const choosing = await takeTurn(folder);
   try {
     return await choose(folder, nodeId);
   } finally {
     choosing.release();
+  }
+}
+
+/** Waits for as long as the lock passes from one process to the next: many workers may start at once. */
+export async function takeTurn(folder: string): Promise<DirectoryLock> {
+  const path = join(folder, CHOOSING_LOCK);
+  let [holder, heldSince] = ['', performance.now()];
+  for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+    const lock = await DirectoryLock.take(path);
+    if (lock !== undefined) return lock;
+    const current = lockHolder(path);
+    if (current !== holder) [holder, heldSince] = [current, performance.now()];
+    if (performance.now() - heldSince >= CHOOSING_SECONDS_MAX * 1_000)
+      throw new DirectoryUnusableError(
+        folder,
+        `another node has been selecting a directory for ${CHOOSING_SECONDS_MAX} s`,
+      );
+    await delay(retryMs);
   }
 }
 
@@ -54,8 +84,10 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
     let fallback: SlotChoice | undefined;
     let furthest: LogId | undefined;
     for (const slot of slots) {
-      const choice = await tryLock(join(folder, String(slot)));
-      if (choice === undefined) continue;
+      const path = join(folder, String(slot));
+      const lock = await tryLockFolder(path);
+      if (lock === undefined) continue;
+      const choice = { path, lock };
       held.push(choice);
       const { identity, mayVote, lastLog } = peekDirectory(choice.path);
       if (nodeId !== undefined && identity !== undefined) {
@@ -70,7 +102,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
         furthest = lastLog;
       }
     }
-    chosen ??= fallback ?? (await freshSlot(folder, slots));
+    chosen ??= (await reclaimSlot(folder, slots, nodeId)) ?? fallback ?? (await freshSlot(folder, slots));
     return chosen;
   } finally {
     for (const { path, lock } of held) if (path !== chosen?.path) lock.release();
@@ -86,22 +118,27 @@ function isFurther(log: LogId | undefined, than: LogId | undefined): boolean {
 async function freshSlot(folder: string, slots: readonly number[]): Promise<SlotChoice> {
   let fresh = 1;
   while (slots.includes(fresh)) fresh += 1;
-  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(folder, `it holds ${SLOTS_MAX} nodes already`);
+  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(folder, `it already contains ${SLOTS_MAX} nodes`);
   const path = join(folder, String(fresh));
   makeFolder(path);
   return { path, lock: await lockFolder(path) };
 }
 
-async function tryLock(path: string): Promise<SlotChoice | undefined> {
-  try {
-    return { path, lock: await lockFolder(path) };
-  } catch (error) {
-    if (error instanceof DirectoryLockedError) return undefined;
-    throw error;
-  }
+/** Takes a voter's directory back from a stand-in. A node with an id takes only its own, and fails rather than start as a new member. */
+async function reclaimSlot(folder: string, slots: readonly number[], nodeId?: NodeId): Promise<SlotChoice | undefined> {
+  const borrowed = slots.map((slot) => join(folder, String(slot))).filter(isBorrowed);
+  const path = borrowed.find((one) => nodeId === undefined || belongsTo(one, nodeId));
+  if (path === undefined) return undefined;
+  const lock = await (nodeId === undefined ? reclaimFolder(path) : lockFolder(path));
+  return lock && { path, lock };
 }
 
-function existingSlots(folder: string): number[] {
+function belongsTo(path: string, nodeId: NodeId): boolean {
+  const member = readMembership(path)?.member;
+  return member !== undefined && nodeIdOf(member) === nodeId;
+}
+
+export function existingSlots(folder: string): number[] {
   return readdirSync(folder)
     .filter((name) => /^[1-9][0-9]{0,3}$/.test(name))
     .map(Number)

@@ -35,7 +35,7 @@ export function meaningOf(entry: Entry): object | string | undefined {
 function shardMeaning(command: ShardCommand | DecodeError): object | string {
   if (command instanceof DecodeError) return command.message;
   if (command.kind === 'shardStale')
-    return { kind: 'shardPropose', term: command.term, as: 'a change of the map before' };
+    return { kind: 'shardPropose', term: command.term, as: 'a change to the previous map' };
   if (command.kind !== 'shardPropose') return command;
   const { ownerOf, standbys, owners, ...rest } = command;
   const shards = owners.map((_, index) => ownerOf.reduce((count, owner) => count + Number(owner === index), 0));

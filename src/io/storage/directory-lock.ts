@@ -1,115 +1,58 @@
-/**
- * A file lock that ends with the process. Node.js has no `flock`, so the program `flock` takes the lock on an inherited file descriptor: the lock
- * belongs to our open file and remains when the program exits. A pid file would not do, since two processes could both judge it stale. raft.md
- * 11.1.
- * Only the options that both util-linux and BusyBox (Alpine) have are used: `-n` and `-x`, without a timeout.
- */
-import { spawn } from 'node:child_process';
-import * as fs from 'node:fs';
+/** The lock of a data directory. It ends with the process; a pid file would not do, since two processes could both judge it stale. raft.md 11.1. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { checkCall, text } from '../../base/arguments.ts';
+import { fileLockHolder, lastLockHolder, tryFileLock } from '../platform/file-lock.ts';
+import { type FileLock, LockingUnavailableError } from '../platform/lock-file.ts';
 import { DirectoryUnusableError, FlockUnusableError } from './disk-errors.ts';
 
-/**
- * Exit code of `flock` when the lock is held by another process; it prints nothing then. BusyBox has the same code for wrong usage, with a message.
- */
-const CONFLICT = 1;
 const RETRY_MS = 100;
-/** Bytes of its error message that are kept. */
-const COMPLAINT_CHARS_MAX = 200;
-const FILE_MODE = 0o600;
 
 export class DirectoryLock {
   readonly path: string;
-  readonly #fd: number;
-  #released = false;
+  #lock: FileLock | undefined;
 
-  /** Undefined when another process holds the lock for longer than `waitSeconds` (0: do not wait). The lock file is created and never deleted. */
+  /** Undefined when another process holds the lock for longer than `waitSeconds` (0: do not wait). */
   static async take(path: string, waitSeconds = 0): Promise<DirectoryLock | undefined> {
-    let fd: number;
-    try {
-      fd = fs.openSync(path, fs.constants.O_RDWR | fs.constants.O_CREAT, FILE_MODE);
-    } catch (cause) {
-      throw new DirectoryUnusableError(path, 'its lock file cannot be opened', { cause });
+    const until = performance.now() + waitSeconds * 1_000;
+    for (;;) {
+      const lock = await tryFileLock(path).catch((cause: unknown) => {
+        if (cause instanceof LockingUnavailableError) throw toFlockUnusable(cause);
+        throw new DirectoryUnusableError(path, `its lock file cannot be opened: ${(cause as Error).message}`, {
+          cause,
+        });
+      });
+      if (lock !== undefined) return new DirectoryLock(path, lock);
+      if (performance.now() >= until) return undefined;
+      await delay(RETRY_MS);
     }
-    try {
-      const until = performance.now() + waitSeconds * 1_000;
-      for (;;) {
-        if (await flock(fd)) return new DirectoryLock(path, fd);
-        if (performance.now() >= until) break;
-        await delay(RETRY_MS);
-      }
-    } catch (error) {
-      fs.closeSync(fd);
-      throw error;
-    }
-    fs.closeSync(fd);
-    return undefined;
   }
 
-  private constructor(path: string, fd: number) {
+  private constructor(path: string, lock: FileLock) {
     this.path = path;
-    this.#fd = fd;
-    // The pid is written for error messages only; the kernel manages the lock.
-    fs.ftruncateSync(fd, 0);
-    fs.writeSync(fd, `${process.pid}\n`, 0);
+    this.#lock = lock;
   }
 
   release(): void {
-    if (this.#released) return;
-    this.#released = true;
-    fs.closeSync(this.#fd);
+    const lock = this.#lock;
+    this.#lock = undefined;
+    lock?.release();
   }
 }
 
 /** ` (process 123)`, or empty when unknown. */
 export function lockHolder(path: string): string {
-  const pid = fs.existsSync(path) ? processIn(path) : undefined;
+  const pid = lastLockHolder(path);
   return pid === undefined ? '' : ` (process ${pid})`;
 }
 
-function processIn(path: string): number | undefined {
-  const pid = Number.parseInt(fs.readFileSync(path, 'latin1').slice(0, 16), 10);
-  return Number.isSafeInteger(pid) ? pid : undefined;
-}
-
-/** The process of the node that runs on this data directory; undefined when none does. */
+/** The pid of the process that holds this data directory, as that process's own PID namespace numbers it; undefined when none does. */
 export async function runningProcess(folder: string): Promise<number | undefined> {
-  const path = `${folder}/LOCK`;
   checkCall({ folder: text }, folder);
-  if (!fs.existsSync(path)) return undefined;
-  // The lock itself is asked: after a crash, the file still has the number of a process.
-  const fd = fs.openSync(path, 'r');
-  try {
-    return (await flock(fd)) ? undefined : processIn(path);
-  } finally {
-    fs.closeSync(fd);
-  }
+  return fileLockHolder(`${folder}/LOCK`).catch((cause: unknown) => {
+    throw cause instanceof LockingUnavailableError ? toFlockUnusable(cause) : cause;
+  });
 }
 
-/** False when another process holds the lock. */
-function flock(fd: number): Promise<boolean> {
-  return new Promise((resolve, reject) => {
-    const child = spawn('flock', ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
-    let complaint = '';
-    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      complaint = (complaint + text).slice(0, COMPLAINT_CHARS_MAX);
-    });
-    child.once('error', (cause) => {
-      const missing = 'code' in cause && cause.code === 'ENOENT';
-      const why = missing
-        ? 'the program `flock` is missing: install the package util-linux'
-        : `the program \`flock\` does not start: ${cause.message}`;
-      reject(new FlockUnusableError(`a data directory cannot be locked: ${why}`, { cause }));
-    });
-    child.once('close', (code, signal) => {
-      const said = complaint.trim().split('\n')[0] as string;
-      if (code === 0) resolve(true);
-      else if (code === CONFLICT && said === '') resolve(false);
-      else {
-        const end = `\`flock\` ended with ${code ?? signal ?? 'nothing'}${said === '' ? '' : `: ${said}`}`;
-        reject(new FlockUnusableError(`a data directory cannot be locked: ${end}`));
-      }
-    });
-  });
+function toFlockUnusable(cause: LockingUnavailableError): FlockUnusableError {
+  return new FlockUnusableError(`failed to lock the data directory: ${cause.message}`, { cause });
 }

@@ -1,5 +1,6 @@
 /** Errors of the data directory, each with its exit code (sysexits). raft.md 11.6; operating.md, Exit codes. */
 import { FunkError } from '../../base/errors.ts';
+import { isOutOfDescriptors } from '../../model/exit-codes.ts';
 
 /** 65: data damaged or lost. 70: bug. 74: the disk has failed. 78: settings, or a locked directory. */
 export type StorageExitCode = 65 | 70 | 74 | 78;
@@ -18,8 +19,8 @@ export class DamagedLogError extends StorageError {
 
   constructor(file: string, offset: number, what: string, options?: ErrorOptions) {
     super(
-      `${file} is damaged at byte ${offset}: ${what}. The data was left where it is. To return as a new member under the same ` +
-        'name, set the data aside (funknode recover rejoin) and start again.',
+      `${file} is damaged at byte ${offset}: ${what}. The data was left in place. To rejoin as a new member ` +
+        'with the same name, set the data aside (funknode recover rejoin) and start the node again.',
       options,
     );
     this.file = file;
@@ -36,8 +37,9 @@ export class DataLostError extends StorageError {
 
   constructor(directory: string) {
     super(
-      `${directory} belongs to a member of a cluster, but holds neither log nor snapshot: its promises are lost. Set the data ` +
-        'aside (funknode recover rejoin) and start again: the node returns as a new member under the same name.',
+      `${directory} belongs to a cluster member, but contains neither a log nor a snapshot: ` +
+        'its votes and acknowledged entries are lost. Set the data aside (funknode recover rejoin) ' +
+        'and start the node again: it rejoins as a new member with the same name.',
     );
     this.directory = directory;
   }
@@ -45,6 +47,16 @@ export class DataLostError extends StorageError {
 
 /** The device or the quota of the user is full. */
 const FULL: readonly string[] = ['ENOSPC', 'EDQUOT'];
+
+function explainErrno(errno: string): string {
+  if (FULL.includes(errno)) return `${errno}: no space left; free disk space`;
+  if (!isOutOfDescriptors(errno)) return errno;
+  const remedy =
+    errno === 'EMFILE'
+      ? 'the process is out of file descriptors; raise ulimit -n or LimitNOFILE'
+      : 'the system is out of file descriptors';
+  return `${errno}: ${remedy}`;
+}
 
 /** A system call has failed. The store accepts no further requests, and the node must stop. */
 export class DiskFailedError extends StorageError {
@@ -56,8 +68,7 @@ export class DiskFailedError extends StorageError {
   readonly errno: string;
 
   constructor(operation: string, path: string, errno: string, options?: ErrorOptions) {
-    const why = FULL.includes(errno) ? `${errno}: no space left; free disk space` : errno;
-    super(`${operation} of ${path} failed: ${why}`, options);
+    super(`${operation} of ${path} failed: ${explainErrno(errno)}`, options);
     this.operation = operation;
     this.path = path;
     this.errno = errno;
@@ -122,14 +133,12 @@ export class DirectoryLockedError extends StorageError {
   readonly directory: string;
 
   constructor(directory: string, holder: string) {
-    super(
-      `data directory ${directory} is locked by another running node${holder}. Give each node a directory of its own.`,
-    );
+    super(`data directory ${directory} is locked by another running node${holder}. Give each node its own directory.`);
     this.directory = directory;
   }
 }
 
-/** The program `flock` is missing or does not work. A node never runs on an unlocked directory. */
+/** No locking method works for this directory. A node never runs on an unlocked directory. */
 export class FlockUnusableError extends StorageError {
   readonly code = 'FUNK_FLOCK_UNUSABLE';
   readonly exitCode = 78;

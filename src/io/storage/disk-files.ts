@@ -39,7 +39,7 @@ export function writeDraft(file: DiskFile, bytes: Uint8Array, at: number): void 
 }
 
 function shortWrite(file: DiskFile, wanted: number, count: number): DiskFailedError {
-  return new DiskFailedError(`writing ${wanted} bytes (only ${count} went)`, file.path, 'ESHORT');
+  return new DiskFailedError(`writing ${wanted} bytes (only ${count} were written)`, file.path, 'ESHORT');
 }
 
 /** Writes a temporary file, syncs it, renames it, and syncs the folder. */

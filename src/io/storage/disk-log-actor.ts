@@ -241,7 +241,7 @@ export class LogActor {
 
   #enqueueSave(request: Extract<LogRequest, { kind: 'saveSnapshot' }>): void {
     if (this.#saves.length >= SNAPSHOTS_WAITING_MAX) {
-      this.#refuse(request.id, new StoreRefusedError(`${SNAPSHOTS_WAITING_MAX} snapshots are waiting already`));
+      this.#refuse(request.id, new StoreRefusedError(`${SNAPSHOTS_WAITING_MAX} snapshots are already queued`));
       return;
     }
     this.#saves.push({ request, slices: this.#wal.saveSnapshot(request.meta, request.bytes, request.keepFrom) });
@@ -281,7 +281,7 @@ export class LogActor {
       this.#wal.identify(clusterId);
     }
     if (this.#clusterId === clusterId) this.#host.reply({ kind: 'done', ids: [id], bytes: 0, syncMs: undefined });
-    else this.#refuse(id, new StoreRefusedError(`the directory belongs to cluster ${this.#clusterId} for good`));
+    else this.#refuse(id, new StoreRefusedError(`the directory permanently belongs to cluster ${this.#clusterId}`));
   }
 
   #refuse(id: number, error: StoreRefusedError | StorageFullError): void {

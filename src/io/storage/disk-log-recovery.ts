@@ -107,13 +107,13 @@ function readSegment(disk: DiskPort, place: WalPlace, name: SegmentName, positio
   if (header === 'newer') throw new IdentityMismatchError(`${path} was written by a newer version of funknode`);
   if (header instanceof FormatFault) throw new DamagedLogError(path, header.offset, header.reason);
   if (header.segment !== name.segment || header.firstIndex !== name.firstIndex) {
-    throw new DamagedLogError(path, 0, 'the header belongs to a segment of another name');
+    throw new DamagedLogError(path, 0, 'the header belongs to a segment with a different name');
   }
   if (!equalBytes(header.memberHash, place.memberHash))
     throw new IdentityMismatchError(`${path} was written by another node`);
   if (header.clusterId !== undefined && header.clusterId !== place.clusterId) {
     throw new IdentityMismatchError(
-      `${path} belongs to cluster ${header.clusterId}, the directory to ${place.clusterId ?? 'none'}`,
+      `${path} belongs to cluster ${header.clusterId}, but the directory belongs to ${place.clusterId ?? 'none'}`,
     );
   }
   return { ...name, path, bytes, header, scan: scanSegment(path, bytes, header, position) };
@@ -137,13 +137,14 @@ function refuseGaps(
   let expected = oldestSegment;
   for (const { name, segment } of kept) {
     const path = `${place.walFolder}/${name}`;
-    if (segment !== expected) throw new DamagedLogError(path, 0, `segment ${expected} before it is missing or doubled`);
+    if (segment !== expected)
+      throw new DamagedLogError(path, 0, `the preceding segment ${expected} is missing or duplicated`);
     expected += 1;
   }
   // The next segment is prepared durably before the current one ends, so one of the two files always exists.
   const draft = `${place.walFolder}/${segmentDraftName(expected)}`;
   if (last.scan.ended && !disk.exists(draft)) {
-    throw new DamagedLogError(last.path, last.scan.end, `the log goes on in segment ${expected}, which is missing`);
+    throw new DamagedLogError(last.path, last.scan.end, `the log continues in segment ${expected}, which is missing`);
   }
 }
 
@@ -169,7 +170,7 @@ function replaySegments(segments: readonly ReadSegment[]): Replay {
   };
   for (const { path, header: own, scan } of segments) {
     if (own.hardState.term !== replay.hardState.term || own.hardState.vote !== replay.hardState.vote) {
-      throw new DamagedLogError(path, 0, 'the segment header repeats another term or vote than the log before it');
+      throw new DamagedLogError(path, 0, 'the term or vote in the segment header does not match the preceding log');
     }
     // A new segment may start between the decision to remove entries and its record.
     replay.retention = own.retention;
@@ -186,7 +187,7 @@ function replaySegments(segments: readonly ReadSegment[]): Replay {
 function replayRecord(replay: Replay, record: LogRecord): string | undefined {
   switch (record.kind) {
     case 'hardState':
-      if (record.hardState.term < replay.hardState.term) return 'the term goes back';
+      if (record.hardState.term < replay.hardState.term) return 'the term decreases';
       replay.hardState = record.hardState;
       return undefined;
     case 'truncate':
@@ -236,14 +237,14 @@ function finish(
   const snapshot = chooseSnapshot(disk, place, replay.retention.snapshots, first);
   if (snapshot instanceof DamagedLogError) throw snapshot;
   if (snapshot === undefined && first > 1)
-    throw damage(`the log begins at entry ${first}, and no snapshot stands for those before`);
+    throw damage(`the log starts at entry ${first}, and no snapshot covers the earlier entries`);
   const snapshotIndex = snapshot?.meta.lastLog.index ?? 0;
   if (next <= snapshotIndex) throw damage(`the log ends at ${next - 1}, before the snapshot at ${snapshotIndex}`);
   if (replay.commitHint >= next)
     throw damage(`entry ${replay.commitHint} was committed, but the log ends at ${next - 1}`);
   const shape = shapeOf(entries, next, snapshot?.meta.lastLog);
   if (shape.tail.term > replay.hardState.term)
-    throw damage('the last entry is of a later term than the node has known');
+    throw damage("the last entry has a later term than the node's current term");
   const retention: Retention =
     snapshot === undefined ? replay.retention : { ...replay.retention, snapshots: snapshot.usable };
   const log: RecoveredLog = {

@@ -56,7 +56,7 @@ export function scanSegment(
     ended = batch.records.some((record) => record.kind === 'segmentEnd');
   }
   if (place === 'inner' && !ended)
-    throw new DamagedLogError(path, offset, 'the segment stops here, and a later segment goes on');
+    throw new DamagedLogError(path, offset, 'the segment ends here, but the log continues in a later segment');
   return { batches, end: offset, ended, nextSequence: sequence, chain, torn };
 }
 
@@ -83,7 +83,7 @@ function readBatch(
     throw new DamagedLogError(
       path,
       at,
-      'a batch does not follow the one before it: it was misdirected, doubled or is stale',
+      'a batch does not follow the one before it: it is misdirected, duplicated or stale',
     );
   }
   const payload = readBatchPayload(bytes, at, header);
@@ -96,7 +96,7 @@ function readBatch(
     throw new DamagedLogError(
       path,
       at,
-      `the checksum of a batch is right, but its records cannot be read: ${records.reason}`,
+      `a batch has a valid checksum, but its records cannot be read: ${records.reason}`,
     );
   }
   return { offset: at, header, records };

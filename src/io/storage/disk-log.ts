@@ -1,7 +1,7 @@
 /** The log store of the node: encodes batches here, and writes them in a thread of its own. raft.md 11, 12.2. */
-import { extname } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { Worker } from 'node:worker_threads';
+import { MessageChannel } from 'node:worker_threads';
+import { startWorker } from '../start-worker.ts';
+import { workerSource } from '../worker-source.ts';
 import { assert, present } from '../../base/assert.ts';
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { ClusterId } from '../../model/ids.ts';
@@ -215,21 +215,21 @@ export class DiskLog implements LogStore {
 }
 
 function workerLink(opening: LogOpening): LogLink {
-  // The extension is `.js` when compiled, `.ts` when run as source.
-  const extension = extname(fileURLToPath(import.meta.url));
   const mailbox = new LogMailbox();
-  const worker = new Worker(new URL(`./wal-worker${extension}`, import.meta.url), {
-    workerData: { opening, memory: mailbox.memory },
+  // Deno cannot read the thread's own port synchronously.
+  const { port1: requests, port2 } = new MessageChannel();
+  const worker = startWorker(workerSource('wal'), {
+    workerData: { opening, memory: mailbox.memory, requests: port2 },
+    transferList: [port2],
     name: 'funknode-wal',
-    // Flags of the embedding program, such as --input-type, may not work here.
-    execArgv: [],
   });
+  worker.once('exit', () => requests.close());
   return {
-    post: (request, transfer) => mailbox.post(request, () => worker.postMessage(request, transfer)),
+    post: (request, transfer) => mailbox.post(request, () => requests.postMessage(request, transfer)),
     onReply: (listener) => worker.on('message', (reply: PackedReply) => listener(mailbox.unpack(reply))),
     onGone: (listener) => {
       worker.on('error', (cause) =>
-        listener(new StoreBrokenError(`the thread that writes the log failed: ${String(cause)}`, { cause })),
+        listener(new StoreBrokenError(`the log writer thread failed: ${String(cause)}`, { cause })),
       );
       worker.on('exit', () => listener(new StoreClosedError()));
     },

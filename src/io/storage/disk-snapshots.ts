@@ -87,10 +87,14 @@ export function chooseSnapshot(
     if (found instanceof DamagedLogError) worst ??= found;
     else if (found.meta.clusterId !== place.clusterId) {
       throw new IdentityMismatchError(
-        `${path} belongs to cluster ${found.meta.clusterId}, the directory to ${place.clusterId ?? 'none'}`,
+        `${path} belongs to cluster ${found.meta.clusterId}, but the directory belongs to ${place.clusterId ?? 'none'}`,
       );
     } else if (first > reference.lastLog.index + 1) {
-      worst ??= new DamagedLogError(path, 0, `it ends at entry ${reference.lastLog.index}, the log begins at ${first}`);
+      worst ??= new DamagedLogError(
+        path,
+        0,
+        `it ends at entry ${reference.lastLog.index}, but the log starts at ${first}`,
+      );
     } else return { meta: found.meta, bytes: found.bytes, usable: references.slice(i) };
   }
   return worst;
@@ -113,7 +117,7 @@ function readSnapshot(disk: DiskPort, path: string, reference: SnapshotReference
   const { term, index } = file.meta.lastLog;
   const isReferred = equalBytes(file.sha256, reference.sha256);
   if (!isReferred || term !== reference.lastLog.term || index !== reference.lastLog.index) {
-    return new DamagedLogError(path, 0, 'the log refers to another snapshot of this name');
+    return new DamagedLogError(path, 0, 'the log refers to a different snapshot with this name');
   }
   return file;
 }

@@ -3,9 +3,10 @@ import * as fs from 'node:fs';
 import { resolve } from 'node:path';
 import { randomBytes } from 'node:crypto';
 import { DirectoryUnusableError } from './disk-errors.ts';
+import { makeDirectoryDurablySync, syncDirectorySync } from './durable-files.ts';
+import { linkDirectory } from '../platform/files.ts';
 
 const NAME_BYTES = 8;
-const FOLDER_MODE = 0o700;
 
 /** A log that is there stays where it is. The caller holds the lock of the data directory. */
 export function placeLog(folder: string, walDir: string): void {
@@ -15,8 +16,9 @@ export function placeLog(folder: string, walDir: string): void {
   // Several nodes may have the same settings, and a node that starts over leaves its old log behind.
   const target = resolve(walDir, `wal-${randomBytes(NAME_BYTES).toString('hex')}`);
   try {
-    fs.mkdirSync(target, { recursive: true, mode: FOLDER_MODE });
-    fs.symlinkSync(target, link);
+    makeDirectoryDurablySync(target);
+    linkDirectory(target, link);
+    syncDirectorySync(folder);
   } catch (cause) {
     throw new DirectoryUnusableError(walDir, cause instanceof Error ? cause.message : String(cause), { cause });
   }

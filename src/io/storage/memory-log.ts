@@ -35,7 +35,7 @@ class MemoryLog implements LogStore {
   async identify(clusterId: ClusterId): Promise<void> {
     this.#refuseClosed();
     if (this.#clusterId !== undefined && this.#clusterId !== clusterId) {
-      throw new StoreRefusedError(`the log belongs to cluster ${this.#clusterId} for good`);
+      throw new StoreRefusedError(`the log permanently belongs to cluster ${this.#clusterId}`);
     }
     this.#clusterId = clusterId;
   }

@@ -55,7 +55,7 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
   const isReplaced = text === PLACE || text.startsWith('replace ');
   if (text !== PLACE) {
     const name = NOTE_FORMAT.exec(text)?.[1];
-    if (name === undefined) throw new DamagedLogError(note, 0, 'it does not name a folder');
+    if (name === undefined) throw new DamagedLogError(note, 0, 'it does not name a directory');
     takeAway(disk, folder, `${folder}/quarantine/${name}`);
     // From here on the folder has the new data, which a repetition after a crash must not move away.
     if (isReplaced) writeNote(disk, folder, PLACE);

@@ -1,7 +1,10 @@
 /** `DiskPort` with synchronous calls of `node:fs`. */
 import * as fs from 'node:fs';
+import { dirname } from 'node:path';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { DiskFailedError } from './disk-errors.ts';
+import { syncDirectorySync } from './durable-files.ts';
+import { directorySyncFlags, isDirectorySyncUnsupported, renameSync } from '../platform/files.ts';
 
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
@@ -38,7 +41,7 @@ export class SystemDisk implements DiskPort {
   rename(from: string, to: string): void {
     attempt('renaming', from, () => {
       try {
-        fs.renameSync(from, to);
+        renameSync(from, to);
       } catch (error) {
         // With `--wal-dir`, the log may be on another disk than the folder for what was moved aside.
         if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
@@ -71,11 +74,14 @@ export class SystemDisk implements DiskPort {
 
   syncFolder(path: string): void {
     attempt('syncing', path, () => {
-      const fd = fs.openSync(path, 'r');
+      let fd: number | undefined;
       try {
+        fd = fs.openSync(path, directorySyncFlags());
         fs.fsyncSync(fd);
+      } catch (error) {
+        if (!isDirectorySyncUnsupported(error)) throw error;
       } finally {
-        fs.closeSync(fd);
+        if (fd !== undefined) fs.closeSync(fd);
       }
     });
   }
@@ -127,6 +133,8 @@ function moveAcross(from: string, to: string): void {
   } finally {
     fs.closeSync(fd);
   }
+  // The copy must have a durable name before the original is removed.
+  syncDirectorySync(dirname(to));
   fs.unlinkSync(from);
 }
 
@@ -134,7 +142,7 @@ function attempt<T>(operation: string, path: string, call: () => T): T {
   try {
     return call();
   } catch (cause) {
-    const errno = cause instanceof Error && 'code' in cause ? String(cause.code) : 'unknown';
+    const errno = (cause as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
     throw new DiskFailedError(operation, path, errno, { cause });
   }
 }

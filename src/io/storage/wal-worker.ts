@@ -18,9 +18,14 @@ const LOOK_FOR_ROOM_MS = 1_000;
 
 /** The thread blocks while it waits for requests. So often its event loop gets a turn, in which V8 frees memory; after so long without requests it waits there. */
 const YIELD_MS = 1_000;
+const KEEP_ALIVE_MS = 3_600_000;
 
-const { opening, memory } = workerData as { readonly opening: LogOpening; readonly memory: SharedArrayBuffer };
-void run(present(parentPort, 'this module is the body of a worker thread'), new LogMailbox(memory));
+const { opening, memory, requests } = workerData as {
+  readonly opening: LogOpening;
+  readonly memory: SharedArrayBuffer;
+  readonly requests: MessagePort;
+};
+void run(present(parentPort, 'this module must run in a worker thread'), new LogMailbox(memory));
 
 async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
   const host = { reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transfersOf(reply)), now };
@@ -29,15 +34,14 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
     actor = new LogActor(new SystemDisk(), opening, host);
   } catch (error) {
     host.reply({ kind: 'failed', failure: failureOf(error) });
-    port.close();
     return;
   }
   const fromPort = (): LogRequest =>
-    present(receiveMessageOnPort(port), 'a request is sent before it is counted').message as LogRequest;
-  // Nothing else keeps the thread alive while it waits.
-  port.ref();
+    present(receiveMessageOnPort(requests), 'a request is sent before it is counted').message as LogRequest;
+  // Nothing else keeps the thread alive while it waits. In Deno, a port without a listener does not.
+  const keepAlive = setInterval(() => undefined, KEEP_ALIVE_MS);
   await serve(actor, mailbox, fromPort);
-  port.close();
+  clearInterval(keepAlive);
 }
 
 async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRequest): Promise<void> {

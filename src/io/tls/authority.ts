@@ -12,7 +12,8 @@ import { utf8 } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
 import { identityUri, type Identity } from '../../model/identity.ts';
 import { addressOfHost } from '../../wire/memberlist/address.ts';
-import { bitString, integer, octets, oid, sequence, setOf, tagged, taggedBytes, text, time, yes } from './der.ts';
+import { bitString, integer, octets, oid, pem, sequence, setOf, tagged, taggedBytes, text, time, yes } from './der.ts';
+import { CLIENT_AUTH, SERVER_AUTH } from './trust-anchors.ts';
 
 const DAY_MS = 86_400_000;
 /** Of a certificate for a node or a user. */
@@ -20,6 +21,11 @@ export const CERTIFICATE_LIFE_MS: number = 90 * DAY_MS;
 const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
 /** Certificates begin in the past: machines whose clocks are behind accept them at once. */
 export const EARLY_START_MS: number = DAY_MS;
+/**
+ * If the clock is ahead when a CA is created, voters can replace their own certificates once it is corrected, but not the CA. This is less than
+ * the life of a certificate, so that a voter whose clock is behind by as much still issues valid ones.
+ */
+const AUTHORITY_EARLY_START_MS = 60 * DAY_MS;
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
 /** Clients on the same machine use these. */
@@ -35,8 +41,6 @@ const EXTENSION = {
   authorityKeyId: '2.5.29.35',
   extendedKeyUsage: '2.5.29.37',
 };
-const SERVER_AND_CLIENT = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
-const CLIENT = ['1.3.6.1.5.5.7.3.2'];
 
 /** What its holder signs with. In PEM. */
 export interface Authority {
@@ -95,7 +99,7 @@ export function createAuthority(domain: string, now: number, former?: Authority)
     issuer: name,
     subject: name,
     publicKey,
-    startsAt: now - EARLY_START_MS,
+    startsAt: now - AUTHORITY_EARLY_START_MS,
     endsAt: now + AUTHORITY_LIFE_MS,
     extensions: [
       // Without a limit to the length of the chain: the next authority is signed by this one, too.
@@ -107,8 +111,10 @@ export function createAuthority(domain: string, now: number, former?: Authority)
   };
   const authority = { certificate: signed(privateKey, content), key: privateKey };
   if (former === undefined) return authority;
-  const issuer = commonName(commonNameOf(new X509Certificate(former.certificate)));
-  return { ...authority, bridge: signed(former.key, { ...content, issuer }) + former.certificate };
+  const signer = new X509Certificate(former.certificate);
+  const issuer = commonName(commonNameOf(signer));
+  const extensions = [...content.extensions, authorityKeyId(signer)];
+  return { ...authority, bridge: signed(former.key, { ...content, issuer, extensions }) + former.certificate };
 }
 
 /**
@@ -120,7 +126,7 @@ export function issueCertificate(authority: Authority, request: CertificateReque
   checkPublicKey(publicKey);
   if (hosts.length > HOSTS_MAX)
     throw new BadCertificateRequestError(
-      `${hosts.length} hosts are given; at most ${HOSTS_MAX} fit into a certificate`,
+      `${hosts.length} hosts were given, but a certificate can hold at most ${HOSTS_MAX}`,
     );
   const issuer = new X509Certificate(authority.certificate);
   const isNode = identity.kind === 'node';
@@ -137,9 +143,12 @@ export function issueCertificate(authority: Authority, request: CertificateReque
       extension(EXTENSION.basicConstraints, sequence(), true),
       // digitalSignature: bit 0.
       extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b1000_0000), 7), true),
-      extension(EXTENSION.extendedKeyUsage, sequence(...(isNode ? SERVER_AND_CLIENT : CLIENT).map(oid))),
+      extension(
+        EXTENSION.extendedKeyUsage,
+        sequence(...(isNode ? [SERVER_AUTH, CLIENT_AUTH] : [CLIENT_AUTH]).map(oid)),
+      ),
       extension(EXTENSION.subjectKeyId, octets(keyIdOf(publicKey))),
-      extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, keyIdOf(publicKeyOf(issuer))))),
+      authorityKeyId(issuer),
       extension(EXTENSION.alternativeNames, sequence(uri, ...names)),
     ],
   });
@@ -179,6 +188,11 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
   return sequence(oid(id), ...(isCritical ? [yes()] : []), octets(content));
 }
 
+/** RFC 5280 §4.2.1.1 requires it in every certificate that is not self-signed, and strict verifiers enforce that. */
+function authorityKeyId(issuer: X509Certificate): Uint8Array {
+  return extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, keyIdOf(publicKeyOf(issuer)))));
+}
+
 function commonName(name: string): Uint8Array {
   return sequence(setOf(sequence(oid(COMMON_NAME), text(name))));
 }
@@ -212,13 +226,5 @@ function checkPublicKey(der: Uint8Array): void {
   } catch (cause) {
     throw new BadCertificateRequestError('the public key cannot be read', { cause });
   }
-  throw new BadCertificateRequestError('the public key is not of the curve prime256v1');
-}
-
-function pem(label: string, der: Uint8Array): string {
-  const lines =
-    Buffer.from(der)
-      .toString('base64')
-      .match(/.{1,64}/g) ?? [];
-  return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;
+  throw new BadCertificateRequestError('the public key does not use the curve prime256v1');
 }

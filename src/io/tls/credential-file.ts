@@ -2,12 +2,14 @@
  * The credentials of a person for secured clusters: one file for each cluster in `~/.config/funkctl`, where `funkctl` finds them by itself. A node that
  * secures a cluster writes the first.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { checkCall, text } from '../../base/arguments.ts';
 import { FunkError } from '../../base/errors.ts';
+import { makeDirectoryDurablySync, syncDirectorySync, writeDurablySync } from '../storage/durable-files.ts';
+import { readUserFile } from '../user-file.ts';
 import type { TlsMaterial } from './tls-identity.ts';
+import { configDirectory } from '../platform/user.ts';
 
 export interface Credential extends TlsMaterial {
   readonly clusterName: string;
@@ -25,14 +27,11 @@ export class CredentialFileError extends FunkError {
   readonly code = 'FUNK_CREDENTIAL_FILE';
 }
 
-const FILE_MODE = 0o600;
-const FOLDER_MODE = 0o700;
 const BYTES_MAX: number = 256 * 1024;
 
 /** `$XDG_CONFIG_HOME/funkctl`, else `~/.config/funkctl`. */
 export function credentialsFolder(environment: NodeJS.ProcessEnv = process.env): string {
-  const configured = environment['XDG_CONFIG_HOME'];
-  return join(configured === undefined || configured === '' ? join(homedir(), '.config') : configured, 'funkctl');
+  return join(configDirectory(environment), 'funkctl');
 }
 
 /**
@@ -59,17 +58,9 @@ export function keptPath({ path, user }: StoredCredential): string {
 export function writeCredential(credential: Credential, path: string): void {
   const { clusterName, user, domain, endpoints, certificate, key, authorities } = credential;
   const content = JSON.stringify({ clusterName, user, domain, endpoints, certificate, key, authorities }, null, 2);
-  const draft = `${path}.tmp`;
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: FOLDER_MODE });
-    // The mode counts only for a file that is new.
-    rmSync(draft, { force: true });
-    writeFileSync(draft, `${content}\n`, {
-      mode: FILE_MODE,
-      flag: 'wx',
-      flush: true,
-    });
-    renameSync(draft, path);
+    makeDirectoryDurablySync(dirname(path));
+    writeDurablySync(path, `${content}\n`, { isShared: true });
   } catch (error) {
     throw new CredentialFileError(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
   }
@@ -78,14 +69,10 @@ export function writeCredential(credential: Credential, path: string): void {
 /** Throws {@link CredentialFileError}. */
 export function readCredential(path: string): StoredCredential {
   checkCall({ path: text }, path);
-  let content: string;
-  try {
-    content = readFileSync(path, 'utf8');
-  } catch (error) {
-    throw new CredentialFileError(`${path} cannot be read: ${reasonOf(error)}`, { cause: error });
-  }
-  const found = content.length > BYTES_MAX ? undefined : credentialIn(content);
-  if (found === undefined) throw new CredentialFileError(`${path} holds no credential of funkctl`);
+  const content = readUserFile(path, { bytesMax: BYTES_MAX });
+  if (typeof content !== 'string') throw new CredentialFileError(`${path} ${content.problem}`);
+  const found = credentialIn(content);
+  if (found === undefined) throw new CredentialFileError(`${path} does not contain a funkctl credential`);
   return { ...found, path };
 }
 
@@ -110,6 +97,7 @@ export function readCredentials(folder: string = credentialsFolder()): {
 export function deleteCredential({ path }: StoredCredential): void {
   try {
     rmSync(path);
+    syncDirectorySync(dirname(path));
   } catch (error) {
     throw new CredentialFileError(`${path} cannot be deleted: ${reasonOf(error)}`, { cause: error });
   }

@@ -82,3 +82,12 @@ export function tagged(place: number, ...content: readonly Uint8Array[]): Uint8A
 export function taggedBytes(place: number, bytes: Uint8Array): Uint8Array {
   return value(PLAIN_CONTEXT + place, bytes);
 }
+
+/** The text form of RFC 7468. */
+export function pem(label: string, der: Uint8Array): string {
+  const lines =
+    Buffer.from(der)
+      .toString('base64')
+      .match(/.{1,64}/g) ?? [];
+  return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;
+}

@@ -9,13 +9,20 @@
  *   UNFINISHED        the node has secured its cluster, and users are not enforced yet
  */
 import { X509Certificate } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { encodeBase64 } from '../../base/base64.ts';
 import { FunkError } from '../../base/errors.ts';
 import { type Identity, parseIdentityUri } from '../../model/identity.ts';
+import {
+  makeDirectoryDurablySync,
+  removeDurablySync,
+  syncDirectorySync,
+  writeDurablySync,
+} from '../storage/durable-files.ts';
 import type { Authority } from './authority.ts';
 import type { TlsMaterial } from './tls-identity.ts';
+import { isAccessibleToOthers, renameSync } from '../platform/files.ts';
 
 const FOLDER = 'tls';
 const NODE = 'node.pem';
@@ -25,7 +32,6 @@ const NEXT_AUTHORITY = 'next-authority.pem';
 const GOSSIP_KEYS = 'gossip-keys.json';
 const UNFINISHED = 'UNFINISHED';
 const FILE_MODE = 0o600;
-const FOLDER_MODE = 0o700;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
 const KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----\n?/;
 
@@ -63,6 +69,7 @@ export class IdentityFolder {
 
   /** Undefined when the node has none yet. @throws {IdentityFolderError} */
   read(): KeptIdentity | undefined {
+    this.#completeCreation();
     if (!existsSync(this.path)) return undefined;
     const node = this.#text(NODE);
     const key = KEY.exec(node)?.[0];
@@ -82,7 +89,7 @@ export class IdentityFolder {
   }
 
   finish(): void {
-    rmSync(join(this.path, UNFINISHED), { force: true });
+    removeDurablySync(join(this.path, UNFINISHED));
   }
 
   /** All files together, in place of those of before. `isUnfinished`: by a node that secures its cluster. @throws {IdentityFolderError} */
@@ -91,21 +98,26 @@ export class IdentityFolder {
     gossipKeys: readonly Uint8Array[],
     { isUnfinished = false }: { readonly isUnfinished?: boolean } = {},
   ): void {
-    const draft = `${this.path}.tmp`;
+    const draft = this.#draft;
     try {
-      rmSync(draft, { recursive: true, force: true });
-      mkdirSync(draft, { recursive: true, mode: FOLDER_MODE });
-      const write = (name: string, text: string): void => writeNew(join(draft, name), text);
-      write(NODE, material.certificate + material.key);
+      removeDurablySync(draft);
+      makeDirectoryDurablySync(draft);
+      const write = (name: string, text: string): void => writeDurablySync(join(draft, name), text);
       write(AUTHORITIES, material.authorities.join(''));
       if (authority !== undefined) write(AUTHORITY, authorityText(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
-      const former = `${this.path}.old`;
-      rmSync(former, { recursive: true, force: true });
-      if (existsSync(this.path)) renameSync(this.path, former);
+      // Written last, so that a draft with this file is complete.
+      write(NODE, material.certificate + material.key);
+      // If `tls` is missing, `tls.old` may be the operator's own copy, which must stay.
+      const former = existsSync(this.path) ? `${this.path}.old` : undefined;
+      if (former !== undefined) {
+        rmSync(former, { recursive: true, force: true });
+        renameSync(this.path, former);
+      }
       renameSync(draft, this.path);
-      rmSync(former, { recursive: true, force: true });
+      syncDirectorySync(dirname(this.path));
+      if (former !== undefined) removeDurablySync(former);
     } catch (error) {
       throw new IdentityFolderError(`${this.path} cannot be written: ${reasonOf(error)}`, { cause: error });
     }
@@ -129,7 +141,7 @@ export class IdentityFolder {
   /** By which a voter signs. @throws {IdentityFolderError} */
   keepAuthority(authority: Authority): void {
     this.#replace(AUTHORITY, authorityText(authority));
-    rmSync(join(this.path, NEXT_AUTHORITY), { force: true });
+    removeDurablySync(join(this.path, NEXT_AUTHORITY));
   }
 
   /** That will take its place. @throws {IdentityFolderError} */
@@ -141,17 +153,30 @@ export class IdentityFolder {
   closeToOthers(): string[] {
     return [NODE, AUTHORITY, NEXT_AUTHORITY, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
-      if (!existsSync(path) || (statSync(path).mode & 0o077) === 0) return [];
-      const was = `${path} has secrets, and others on this machine could read or write it`;
+      if (!existsSync(path) || !isAccessibleToOthers(path)) return [];
+      const was = `${path} contains secrets, and other users of this machine could read or write it`;
       try {
         chmodSync(path, FILE_MODE);
-        return [
-          `${was}; its mode is 0600 again. If somebody may have read it, replace the certificates of the cluster`,
-        ];
+        return [`${was}; its mode was reset to 0600. If someone may have read it, replace the cluster's certificates`];
       } catch (error) {
         return [`${was}, and its mode cannot be changed: ${reasonOf(error)}`];
       }
     });
+  }
+
+  get #draft(): string {
+    return `${this.path}.tmp`;
+  }
+
+  /** After a crash between the two renames of {@link create}, only the draft exists. Without it the node would start unsecured. */
+  #completeCreation(): void {
+    if (existsSync(this.path) || !existsSync(join(this.#draft, NODE))) return;
+    try {
+      renameSync(this.#draft, this.path);
+      syncDirectorySync(dirname(this.path));
+    } catch (error) {
+      throw new IdentityFolderError(`${this.path} cannot be written: ${reasonOf(error)}`, { cause: error });
+    }
   }
 
   #authority(name: string): Authority | undefined {
@@ -164,11 +189,8 @@ export class IdentityFolder {
   /** The file is complete at any time. */
   #replace(name: string, text: string): void {
     const path = join(this.path, name);
-    const draft = `${path}.tmp`;
     try {
-      rmSync(draft, { force: true });
-      writeNew(draft, text);
-      renameSync(draft, path);
+      writeDurablySync(path, text);
     } catch (error) {
       throw new IdentityFolderError(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
     }
@@ -188,7 +210,7 @@ export class IdentityFolder {
   }
 
   get #advice(): string {
-    return `; restore it, or move ${this.path} away and start the node with --token, as a new one`;
+    return `; restore it, or move ${this.path} away and start the node with --token to join as a new node`;
   }
 }
 
@@ -223,10 +245,6 @@ export function identityOf(certificate: string): Identity | undefined {
 
 function keyringText(keys: readonly Uint8Array[]): string {
   return `${JSON.stringify(keys.map(encodeBase64), null, 2)}\n`;
-}
-
-function writeNew(path: string, text: string): void {
-  writeFileSync(path, text, { mode: FILE_MODE, flag: 'wx', flush: true });
 }
 
 function reasonOf(error: unknown): string {

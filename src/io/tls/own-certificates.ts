@@ -1,29 +1,23 @@
 /** Certificates by an authority of the user's own, in files that another program renews, such as cert-manager: changes are used for new connections. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
-import { readFile } from 'node:fs/promises';
-import { FunkError } from '../../base/errors.ts';
-import { readUserText } from '../../base/user-text.ts';
+import { createSecureContext } from 'node:tls';
 import type { Logger } from '../../model/ports/logger.ts';
+import { certificateProblem } from './certificate-problems.ts';
 import { CurrentIdentity } from './current-identity.ts';
+import { OwnCertificateError, type PemReading, readCertificates, readPem } from './pem-files.ts';
 import type { TlsMaterial } from './tls-identity.ts';
+
+export { OwnCertificateError };
 
 const LOOK_EVERY_MS = 5_000;
 /** Certificate and key are written one after the other. */
 const CALM_MS = 300;
-/** serverAuth and clientAuth: a node shows its certificate on both sides of a connection. */
-const USES_OF_NODE: readonly string[] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
 
 export interface OwnCertificateFiles {
   readonly caFile: string;
   readonly certFile: string;
   readonly keyFile: string;
-}
-
-/** A file cannot be read, or does not fit the others. The message names it. */
-export class OwnCertificateError extends FunkError {
-  readonly code = 'FUNK_OWN_CERTIFICATE';
 }
 
 export interface OwnCertificatesOptions {
@@ -32,6 +26,8 @@ export interface OwnCertificatesOptions {
   readonly now: () => number;
   /** 5 s unless given. */
   readonly lookEveryMs?: number;
+  /** Called when the watched files have changed and are refused. */
+  readonly onReloadFailed?: (() => void) | undefined;
 }
 
 export class OwnCertificates implements Disposable {
@@ -39,9 +35,10 @@ export class OwnCertificates implements Disposable {
   readonly #files: OwnCertificateFiles;
   readonly #options: OwnCertificatesOptions;
   #calm: NodeJS.Timeout | undefined;
+  #reading: Promise<string | undefined> = Promise.resolve(undefined);
   readonly #onTouched = (): void => {
     clearTimeout(this.#calm);
-    this.#calm = setTimeout(() => void this.readAgain(), CALM_MS).unref();
+    this.#calm = setTimeout(() => void this.#onChanged(), CALM_MS).unref();
   };
 
   private constructor(files: OwnCertificateFiles, material: TlsMaterial, options: OwnCertificatesOptions) {
@@ -54,9 +51,13 @@ export class OwnCertificates implements Disposable {
     this.#onTouched();
   }
 
-  /** Rejects with {@link OwnCertificateError}. */
+  /** Rejects with {@link OwnCertificateError}. A certificate that other nodes would reject is only logged: a single node can serve with it. */
   static async open(files: OwnCertificateFiles, options: OwnCertificatesOptions): Promise<OwnCertificates> {
-    return new OwnCertificates(files, await load(files, options.now()), options);
+    const material = load(files, options.now(), { isReload: false });
+    const problem = await whyRefused(material, files, options.now());
+    if (problem !== undefined)
+      options.logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
+    return new OwnCertificates(files, material, options);
   }
 
   [Symbol.dispose](): void {
@@ -65,86 +66,84 @@ export class OwnCertificates implements Disposable {
   }
 
   /** At once; else changes are noticed within seconds. Resolves with why the files are not used; undefined if they are. */
-  async readAgain(): Promise<string | undefined> {
+  readAgain(): Promise<string | undefined> {
+    // One at a time, so that older files cannot replace newer ones.
+    this.#reading = this.#reading.then(() => this.#read());
+    return this.#reading;
+  }
+
+  async #onChanged(): Promise<void> {
+    if ((await this.readAgain()) !== undefined) this.#options.onReloadFailed?.();
+  }
+
+  async #read(): Promise<string | undefined> {
     const { logger, now } = this.#options;
     try {
-      const material = await load(this.#files, now());
+      const material = load(this.#files, now(), { isReload: true });
       const { certificate, key, authorities } = this.identity.material;
       const isSame = material.certificate === certificate && material.key === key;
       if (isSame && material.authorities.join() === authorities.join()) return undefined;
-      // Where others would refuse the present one, too, this node does not know what they believe.
-      const problem = whyRefused(material, this.#files);
-      if (problem !== undefined && whyRefused(this.identity.material, this.#files) === undefined)
+      const { validFrom, validTo } = new X509Certificate(material.certificate);
+      // The files will not change again when a certificate from a CA whose clock is ahead becomes valid.
+      if (now() < Date.parse(validFrom)) this.#retryLater();
+      // If the present certificate fails the check, too, the other nodes may trust more than this one knows.
+      const problem = await whyRefused(material, this.#files, now());
+      if (problem !== undefined && (await whyRefused(this.identity.material, this.#files, now())) === undefined)
         throw new OwnCertificateError(problem);
       this.identity.replace(material);
-      const { validTo } = new X509Certificate(material.certificate);
-      logger.log('info', 'security', { text: `the changed certificate is used for new connections, until ${validTo}` });
+      logger.log('info', 'security', {
+        text: `reloaded the certificate for new connections; it is valid until ${validTo}`,
+      });
+      if (problem !== undefined)
+        logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
       return undefined;
     } catch (error) {
       // The key may be newer than its certificate, which will follow.
       const reason = error instanceof Error ? error.message : String(error);
       logger.log('warn', 'security', {
-        text: `the changed certificates are not used, and the former ones stay: ${reason}`,
+        text: `failed to reload the certificates, so the previous ones remain in use: ${reason}`,
       });
       return reason;
     }
   }
+
+  #retryLater(): void {
+    clearTimeout(this.#calm);
+    this.#calm = setTimeout(this.#onTouched, this.#options.lookEveryMs ?? LOOK_EVERY_MS).unref();
+  }
 }
 
-async function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number): Promise<TlsMaterial> {
-  const [authority, certificate, key] = await Promise.all([textOf(caFile), textOf(certFile), textOf(keyFile)]);
-  const authorities = authority.match(CERTIFICATE);
-  if (authorities === null) throw new OwnCertificateError(`${caFile} holds no certificate in PEM`);
-  const own = certificateIn(certificate, certFile);
-  if (!fits(own, key, keyFile)) throw new OwnCertificateError(`the key in ${keyFile} is not that of ${certFile}`);
+function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, reading: PemReading): TlsMaterial {
+  const authorities = readCertificates(caFile, reading);
+  // A pipe can be read only once.
+  const certificate = (certFile === caFile ? authorities : readCertificates(certFile, reading)).join('');
+  const key = readPem(keyFile, reading);
+  const own = new X509Certificate(certificate);
+  if (!fits(own, key, keyFile))
+    throw new OwnCertificateError(`the key in ${keyFile} does not match the certificate in ${certFile}`);
   if (now > Date.parse(own.validTo))
-    throw new OwnCertificateError(`the certificate in ${certFile} has ended on ${own.validTo}: renew it`);
+    throw new OwnCertificateError(`the certificate in ${certFile} expired on ${own.validTo}: renew it`);
+  try {
+    // OpenSSL refuses weak keys and digests only here.
+    createSecureContext({ cert: certificate, key });
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new OwnCertificateError(`TLS cannot use the certificate in ${certFile} (${reason}): issue a new one`, {
+      cause,
+    });
+  }
   return { certificate, key, authorities, domain: undefined };
 }
 
-/** Why nodes with the same authorities would refuse this certificate, which cuts its node off; undefined if they would not. */
-function whyRefused(material: TlsMaterial, { caFile, certFile }: OwnCertificateFiles): string | undefined {
-  // `--tls`: only management shows it, and no authority is named.
-  if (caFile === certFile) return undefined;
-  const own = certificateIn(material.certificate, certFile);
-  const authorities = material.authorities.map((text) => certificateIn(text, caFile));
-  const shown = (material.certificate.match(CERTIFICATE) ?? []).map((text) => certificateIn(text, certFile));
-  // The loop also visits what it adds.
-  const chain = new Set([own]);
-  for (const link of chain)
-    for (const issuer of [...shown, ...authorities])
-      if (link.fingerprint256 === issuer.fingerprint256 || (link.checkIssued(issuer) && link.verify(issuer.publicKey)))
-        chain.add(issuer);
-  if (!authorities.some((authority) => chain.has(authority)))
-    return `the certificate in ${certFile} is not by an authority in ${caFile}, or one between them is missing`;
-  // Without the extension it may be used for everything.
-  const uses: readonly string[] = own.keyUsage ?? USES_OF_NODE;
-  if (USES_OF_NODE.every((use) => uses.includes(use))) return undefined;
-  return `the certificate in ${certFile} is not for servers and clients: a node needs serverAuth and clientAuth`;
-}
-
-function certificateIn(text: string, path: string): X509Certificate {
-  try {
-    return new X509Certificate(text);
-  } catch (cause) {
-    throw new OwnCertificateError(`${path} holds no certificate in PEM`, { cause });
-  }
+async function whyRefused(material: TlsMaterial, files: OwnCertificateFiles, now: number): Promise<string | undefined> {
+  // With `--tls`, only the management port presents it, and no CA is named.
+  return files.caFile === files.certFile ? undefined : await certificateProblem(material, files, now);
 }
 
 function fits(certificate: X509Certificate, key: string, path: string): boolean {
   try {
     return certificate.checkPrivateKey(createPrivateKey(key));
   } catch (cause) {
-    throw new OwnCertificateError(`${path} holds no private key in PEM without a password`, { cause });
+    throw new OwnCertificateError(`${path} does not contain an unencrypted PEM private key`, { cause });
   }
-}
-
-async function textOf(path: string): Promise<string> {
-  const bytes = await readFile(path).catch((cause: unknown) => {
-    const reason = cause instanceof Error ? cause.message.replace(/, \w+ '.*'$/, '') : String(cause);
-    throw new OwnCertificateError(`${path} cannot be read: ${reason}`, { cause });
-  });
-  const text = readUserText(bytes);
-  if (typeof text === 'string') return text;
-  throw new OwnCertificateError(`${path} ${text.problem}`);
 }

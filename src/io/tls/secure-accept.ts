@@ -8,6 +8,7 @@ import { createServer, type SecureContextOptions, type Server, type TLSSocket } 
 import { signerOf } from './authority-exchange.ts';
 import { peerOf } from './secure-names.ts';
 import type { TlsIdentity, TlsMaterial } from './tls-identity.ts';
+import { trustAnchors } from './trust-anchors.ts';
 
 /** The first byte of a TLS connection: a record with a handshake, RFC 8446 5.1. No message of gossip and no method of HTTP begins with it. */
 const HANDSHAKE = 0x16;
@@ -184,7 +185,7 @@ function contextOptions({ certificate, key, authorities }: TlsMaterial): SecureC
   return {
     cert: certificate,
     key,
-    ca: [...authorities],
+    ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
     // A resumed session would outlive the certificate that began it.
     secureOptions: constants.SSL_OP_NO_TICKET,

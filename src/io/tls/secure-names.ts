@@ -6,10 +6,10 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
 import type { TlsIdentity } from './tls-identity.ts';
+import { SERVER_AUTH } from './trust-anchors.ts';
 
 /** One name of Node's list, such as `DNS:n1.example, URI:spiffe://…`. Node writes a name with a comma or a quote in it as a JSON text. */
 const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
-const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 /** Of identities by an authority of the user's own. */
 const NO_DOMAIN = '';
 

@@ -2,6 +2,7 @@
 import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { identityIn } from './secure-names.ts';
 import type { TlsMaterial } from './tls-identity.ts';
+import { trustAnchors } from './trust-anchors.ts';
 
 /** Told to the server. An IP address is not allowed there, and nodes have many names. */
 export const SERVER_NAME = 'funknode';
@@ -22,7 +23,7 @@ export function clusterTls({ certificate: cert, key, authorities, domain }: Clie
   return {
     ...(cert !== undefined && { cert }),
     ...(key !== undefined && { key }),
-    ca: [...authorities],
+    ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
     servername: SERVER_NAME,
     checkServerIdentity: (_host, certificate) => problemOf(certificate, domain),
@@ -32,5 +33,5 @@ export function clusterTls({ certificate: cert, key, authorities, domain }: Clie
 function problemOf(certificate: PeerCertificate, domain: string | undefined): Error | undefined {
   // An authority of the user's own says by its signature alone who is a server.
   if (domain === undefined || identityIn(certificate, domain)?.kind === 'node') return undefined;
-  return new Error('the certificate is not that of a node of this cluster');
+  return new Error('the certificate does not belong to a node of this cluster');
 }

@@ -9,11 +9,11 @@ import { fingerprintOf } from './token-text.ts';
 const PATIENCE_MS = 5_000;
 const CHAIN_MAX = 8;
 const CAUSES: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'nobody listens there (ECONNREFUSED)',
-  EHOSTUNREACH: 'there is no route to that machine (EHOSTUNREACH)',
-  ENETUNREACH: 'there is no route to that network (ENETUNREACH)',
-  ETIMEDOUT: 'that machine does not answer (ETIMEDOUT)',
-  ENOTFOUND: 'there is no such name (ENOTFOUND)',
+  ECONNREFUSED: 'connection refused (ECONNREFUSED)',
+  EHOSTUNREACH: 'no route to host (EHOSTUNREACH)',
+  ENETUNREACH: 'network is unreachable (ENETUNREACH)',
+  ETIMEDOUT: 'connection timed out (ETIMEDOUT)',
+  ENOTFOUND: 'host not found (ENOTFOUND)',
 };
 
 /** No node of the cluster could be reached there. Nothing was sent, and a later attempt may succeed. */
@@ -22,7 +22,13 @@ export class NodeNotReachedError extends FunkError {
   /** Somebody has accepted the connection, and is no secured node. */
   readonly hasAnswered: boolean;
 
-  constructor(message: string, options?: ErrorOptions & { readonly hasAnswered?: boolean }) {
+  constructor(
+    message: string,
+    options?: ErrorOptions & {
+      /** Whether a server accepted the connection, but is not a secured node. Default: false. */
+      readonly hasAnswered?: boolean;
+    },
+  ) {
     super(message, options);
     this.hasAnswered = options?.hasAnswered === true;
   }
@@ -34,7 +40,13 @@ export class WrongAuthorityError extends FunkError {
   /** Another attempt may succeed, once a clock is set. */
   readonly isByClock: boolean;
 
-  constructor(message: string, options?: ErrorOptions & { readonly isByClock?: boolean }) {
+  constructor(
+    message: string,
+    options?: ErrorOptions & {
+      /** Whether a wrong clock caused the error. Default: false. */
+      readonly isByClock?: boolean;
+    },
+  ) {
     super(message, options);
     this.isByClock = options?.isByClock === true;
   }
@@ -68,16 +80,18 @@ export async function shownAuthority(
   const [own] = chain;
   if (authority === undefined || own === undefined)
     throw new WrongAuthorityError(
-      `the node at ${where} belongs to another cluster than the token, or its authority was exchanged since: check the address, and make another token with "funkctl token create"`,
+      `the node at ${where} belongs to a different cluster than the token, or its CA was rotated after the ` +
+        'token was created: check the address, and create a new token with "funkctl token create"',
     );
   const late = clockProblem(own, where, now);
   if (late !== undefined) throw new WrongAuthorityError(late, { isByClock: true });
   const named = domainNamedIn(own);
   if (named === undefined || identityIn(own.toLegacyObject(), named)?.kind !== 'node')
-    throw new WrongAuthorityError(`what answers at ${where} is not a node`);
+    throw new WrongAuthorityError(`the server at ${where} is not a cluster node`);
   if (domain !== undefined && named !== domain)
     throw new WrongAuthorityError(
-      `the node at ${where} is of another cluster than the data of this one: leave --token out, or give an empty --data-dir to join as a new node`,
+      `the node at ${where} belongs to a different cluster than this node's data: ` +
+        'omit --token, or use an empty --data-dir to join as a new node',
     );
   return { certificate: authority.toString(), domain: named };
 }
@@ -87,7 +101,10 @@ export function clockProblem(own: X509Certificate, where: string, now: number): 
   const [from, to] = [Date.parse(own.validFrom), Date.parse(own.validTo)];
   if (now >= from && now <= to) return undefined;
   const why = now < from ? 'not valid yet' : 'no longer valid';
-  return `the certificate of ${where} is ${why} by the clock of this machine, which says ${new Date(now).toISOString()}: set the clock here, or there`;
+  return (
+    `the certificate of ${where} is ${why} according to this machine's clock, which shows ` +
+    `${new Date(now).toISOString()}: correct the clock on one of the two machines`
+  );
 }
 
 export interface ShownNode {
@@ -126,7 +143,7 @@ function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<read
       reject(new NodeNotReachedError(`${where}: ${why}`, { hasAnswered: hasConnected }));
     };
     const noTls = (): void =>
-      fail('what answers there is no secured node, or not its gossip port (7946 unless it was set)');
+      fail('the server is not a secured node, or this is not its gossip port (7946 by default)');
     const timer = setTimeout(() => (hasConnected ? noTls() : fail(CAUSES['ETIMEDOUT'] ?? '')), PATIENCE_MS);
     const onAbort = (): void => {
       socket.destroy();

@@ -3,13 +3,13 @@ import type { Identity } from '../../model/identity.ts';
 import type { Removal } from '../../model/removal.ts';
 
 export interface TlsMaterial {
-  /** In PEM: the node's certificate, then those that lead to the authority, the authority included. */
+  /** The certificate in PEM, followed by its chain up to and including the CA. A client has none by default. */
   readonly certificate: string;
-  /** In PEM. */
+  /** The private key of the certificate, in PEM. A client has none by default. */
   readonly key: string;
-  /** In PEM, one text each. While an authority is exchanged there are two. */
+  /** The trusted CA certificates, each in PEM. There are two during a CA rotation. */
   readonly authorities: readonly string[];
-  /** The `domain` that identities of this cluster have; undefined for certificates of an authority of the user's own. */
+  /** The trust domain in the identities of this cluster. Default: none, as for certificates from your own CA. */
   readonly domain: string | undefined;
 }
 

@@ -53,8 +53,8 @@ export function parseToken(text: string): TokenParts | string {
   const [, fingerprint, id, last] = FORM.exec(text.trim().toLowerCase()) ?? [];
   if (fingerprint === undefined || id === undefined || last === undefined) {
     return text.trim().toLowerCase().startsWith(`${PREFIX}-`)
-      ? 'is cut off or mistyped: copy the whole token, of 70 characters'
-      : 'is not a token: one begins with "fnk1-"; "funkctl token create" makes one';
+      ? 'is truncated or mistyped: copy all 70 characters of the token'
+      : 'is not a token: tokens start with "fnk1-"; create one with "funkctl token create"';
   }
   const bytes = decode(last);
   const secret = bytes.subarray(0, SECRET_BYTES);

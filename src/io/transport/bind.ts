@@ -6,6 +6,7 @@ import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { TcpStreams, type StreamEvents, type StreamOptions } from './tcp-streams.ts';
 import { UdpSocket } from './udp-socket.ts';
+import { isPortUnavailable } from '../platform/ports.ts';
 
 /** Attempts to find a port that is free for both UDP and TCP. */
 const PAIR_TRIES = 20;
@@ -21,8 +22,8 @@ export class EndpointUnusableError extends FunkError {
   readonly exitCode = 78;
   constructor(name: string, endpoint: Endpoint, cause: unknown) {
     const code = (cause as NodeJS.ErrnoException).code;
-    const why = isTaken(cause)
-      ? 'the port is taken: choose another, or leave it out to take any free one'
+    const why = isPortUnavailable(cause)
+      ? 'the port is already in use: choose another, or omit it to use any free port'
       : code === 'EADDRNOTAVAIL'
         ? 'no interface of this machine has that address'
         : cause instanceof Error
@@ -37,7 +38,7 @@ export async function bindAny<T>(name: string, wanted: WantedEndpoint, open: (at
   try {
     return await open(wanted.bind);
   } catch (error) {
-    if (wanted.isPortSet || !isTaken(error)) throw new EndpointUnusableError(name, wanted.bind, error);
+    if (wanted.isPortSet || !isPortUnavailable(error)) throw new EndpointUnusableError(name, wanted.bind, error);
   }
   const anywhere = { ...wanted.bind, port: 0 };
   try {
@@ -87,14 +88,7 @@ async function pairAt<T>(at: Endpoint, open: (at: Endpoint) => Promise<T>): Prom
     try {
       return await open(at);
     } catch (error) {
-      if (at.port !== 0 || tries >= PAIR_TRIES || !isTaken(error)) throw error;
+      if (at.port !== 0 || tries >= PAIR_TRIES || !isPortUnavailable(error)) throw error;
     }
   }
-}
-
-function isTaken(error: unknown): boolean {
-  for (let cause = error; cause instanceof Error; cause = cause.cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'EADDRINUSE' || cause.message.includes('EADDRINUSE')) return true;
-  }
-  return false;
 }

@@ -1,10 +1,10 @@
 /** Certificates for connections to a standalone etcd. Changed files are read again and used for new connections. */
 import { X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import * as grpc from '@grpc/grpc-js';
-import { readUserText } from '../../base/user-text.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { type PemReading, readCertificates, readPem } from '../tls/pem-files.ts';
+import { trustAnchors } from '../tls/trust-anchors.ts';
 import { systemAuthorities } from './system-authorities.ts';
 
 const LOOK_EVERY_MS = 5_000;
@@ -12,10 +12,14 @@ const LOOK_EVERY_MS = 5_000;
 const CALM_MS = 300;
 
 export interface EtcdCertificateFiles {
-  /** PEM files. Default CA: those of the system. */
+  /** The PEM file with the CA certificates that verify the servers. Default: the system's CAs. */
   readonly caFile?: string | undefined;
+  /** The PEM file with the client certificate. Default: none. */
   readonly certFile?: string | undefined;
+  /** The PEM file with the private key for `certFile`. Default: none. */
   readonly keyFile?: string | undefined;
+  /** Called when the files have changed but their new contents cannot be used. Default: none. */
+  readonly onReloadFailed?: (() => void) | undefined;
 }
 
 interface Loaded {
@@ -38,7 +42,7 @@ export class EtcdCertificates {
 
   /** Rejects when a file is unreadable or does not match the others. */
   static async open(files: EtcdCertificateFiles, logger: Logger): Promise<EtcdCertificates> {
-    return new EtcdCertificates(files, await load(files), logger);
+    return new EtcdCertificates(files, await load(files, { isReload: false }), logger);
   }
 
   private constructor(files: EtcdCertificateFiles, loaded: Loaded, logger: Logger) {
@@ -74,40 +78,36 @@ export class EtcdCertificates {
   }
 
   async #readAgain(): Promise<void> {
-    const { content } = this.#loaded;
     try {
-      this.#loaded = await load(this.#files);
+      const loaded = await load(this.#files, { isReload: true });
+      if (loaded.content === this.#loaded.content) return;
+      this.#loaded = loaded;
+      this.#onChange(loaded.credentials);
+      this.#logger.log('info', 'etcd', { text: 'reloaded the certificates for new connections' });
     } catch (error) {
       // The key may be newer than its certificate, which will follow: keep the old pair until then.
-      this.#logger.log('warn', 'etcd', { text: `the changed certificates are not used: ${String(error)}` });
-      return;
+      this.#logger.log('warn', 'etcd', { text: `failed to reload the certificates: ${String(error)}` });
+      this.#files.onReloadFailed?.();
     }
-    if (this.#loaded.content === content) return;
-    this.#logger.log('info', 'etcd', { text: 'the changed certificates are used for new connections' });
-    this.#onChange(this.#loaded.credentials);
   }
 }
 
-async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles): Promise<Loaded> {
-  const read = async (path: string | undefined): Promise<Buffer | null> =>
-    path === undefined ? null : await pemOf(path);
-  const [authorities, key, certificate] = await Promise.all([
-    caFile === undefined ? systemAuthorities() : read(caFile),
-    read(keyFile),
-    read(certFile),
-  ]);
+async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles, reading: PemReading): Promise<Loaded> {
+  const authorities =
+    caFile === undefined
+      ? await systemAuthorities()
+      : Buffer.from(trustAnchors(readCertificates(caFile, reading)).join(''));
+  const certificate = certFile === undefined ? null : Buffer.from(readCertificates(certFile, reading).join(''));
+  const key = keyFile === undefined ? null : Buffer.from(readPem(keyFile, reading));
   const subject = certificate === null ? '' : new X509Certificate(certificate).subject;
-  return {
-    content: [authorities, key, certificate].map(String).join(),
-    credentials: grpc.credentials.createSsl(authorities, key, certificate),
-    user: /^CN=(.*)$/m.exec(subject)?.[1],
-  };
-}
-
-/** Check the CA file: TLS ignores invalid content, and then trusts no server. */
-async function pemOf(path: string): Promise<Buffer> {
-  const text = readUserText(await readFile(path));
-  if (typeof text !== 'string') throw new Error(`${path} ${text.problem}`);
-  if (!text.includes('-----BEGIN ')) throw new Error(`${path} holds no certificate or key in PEM`);
-  return Buffer.from(text);
+  try {
+    return {
+      content: [authorities, key, certificate].map(String).join(),
+      credentials: grpc.credentials.createSsl(authorities, key, certificate),
+      user: /^CN=(.*)$/m.exec(subject ?? '')?.[1],
+    };
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new Error(`TLS cannot use the certificate in ${certFile} with the key in ${keyFile}: ${reason}`, { cause });
+  }
 }

@@ -49,7 +49,7 @@ const LEASE_EXISTS = /lease already exists/;
 const NO_PERMISSION = /permission denied|user name is empty/;
 
 export interface EtcdLinkOptions extends EtcdCertificateFiles {
-  /** `http://host:port` or `https://host:port`, at least one. */
+  /** The URLs of the etcd members, each as `http://host:port` or `https://host:port`. At least one is required. */
   readonly endpoints: readonly string[];
 }
 
@@ -148,7 +148,7 @@ export class EtcdLink {
       const known = new Map([...stores].map(([member, store]) => [store, member.url]));
       known.delete(undefined);
       if (known.size > 1)
-        this.#disagreement = `${[...known.values()].join(' and ')} are of different etcd clusters: check --etcd-endpoints`;
+        this.#disagreement = `${[...known.values()].join(' and ')} belong to different etcd clusters: check --etcd-endpoints`;
       for (const member of stores.keys()) this.#members.admit(member);
       this.#admitLater(range, [...known.keys()][0]);
       for (const request of waiting) this.perform(request);
@@ -177,7 +177,7 @@ export class EtcdLink {
   #refuseStranger({ url }: EtcdMember): void {
     if (this.#strangers.has(url)) return;
     this.#strangers.add(url);
-    const text = `${url} is of another etcd cluster than the others, and not used: check --etcd-endpoints`;
+    const text = `${url} belongs to a different etcd cluster than the other endpoints and is ignored: check --etcd-endpoints`;
     this.#logger.log('error', 'etcd', { text });
   }
 
@@ -257,7 +257,7 @@ export class EtcdLink {
     if (!NO_PERMISSION.test(failure.reason)) return failure;
     const user = this.#certificates?.user;
     const who = user === undefined ? 'a node without a certificate' : `user "${user}"`;
-    return { ...failure, reason: `${failure.reason}: ${who} wants to ${what}` };
+    return { ...failure, reason: `${failure.reason}: ${who} needs permission to ${what}` };
   }
 
   #unary<Request, Response>(
@@ -366,10 +366,10 @@ function patienceFor(question: EtcdRequest): Patience {
 }
 
 function failureOf(error: grpc.ServiceError | null): Failure {
-  if (error === null) return { kind: 'failed', reason: 'there was no answer', isRefused: false };
+  if (error === null) return { kind: 'failed', reason: 'there was no response', isRefused: false };
   // For failed connections, the error of the system; the rest is about the library.
   const said = /Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(error.details)?.[1] ?? error.details;
-  const reason = error.code === grpc.status.DEADLINE_EXCEEDED ? 'no answer in time' : said.trim();
+  const reason = error.code === grpc.status.DEADLINE_EXCEEDED ? 'no response in time' : said.trim();
   return { kind: 'failed', reason, isRefused: !NO_ETCD.includes(error.code) && !MEMBER_REFUSES.test(reason) };
 }
 

@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
 import type { EtcdAnswer } from '../../core/etcd/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 
 /** After this time the preferred member is tried first again, and stays if it answers in time. */
 const RETURN_MS = 15_000;
@@ -55,7 +56,7 @@ export class EtcdMember {
 
   /** Connects on the first request. */
   #connect(credentials: grpc.ChannelCredentials): grpc.Client {
-    return new grpc.Client(this.url.replace(/^https?:\/\//, ''), credentials, CHANNEL);
+    return new grpc.Client(this.url.replace(/^https?:\/\//, ''), withoutIpServerName(credentials), CHANNEL);
   }
 }
 
@@ -195,12 +196,12 @@ export class EtcdMembers {
   #onWell(member: EtcdMember): void {
     if (member.failure === undefined) return;
     member.failure = undefined;
-    this.#logger.log('info', 'etcd', { text: `${member.url} answers again` });
+    this.#logger.log('info', 'etcd', { text: `${member.url} is responding again` });
   }
 
   #onFailed(member: EtcdMember, reason: string): void {
     if (member.failure === undefined)
-      this.#logger.log('warn', 'etcd', { text: `${member.url} does not answer, others do: ${reason}` });
+      this.#logger.log('warn', 'etcd', { text: `${member.url} is not responding, but other endpoints are: ${reason}` });
     member.failure = reason;
   }
 }

@@ -1,5 +1,5 @@
 /** Converts messages of etcd's v3 API. */
-import { loadSync } from '@grpc/proto-loader';
+import { fromJSON } from '@grpc/proto-loader';
 import { plainBytes } from '../../base/bytes.ts';
 import type {
   EtcdAnswer,
@@ -20,7 +20,7 @@ import type { TxnResponse__Output } from '../../gen/etcdserverpb/TxnResponse.ts'
 import type { WatchDefinition } from '../../gen/etcdserverpb/Watch.ts';
 import type { WatchResponse__Output } from '../../gen/etcdserverpb/WatchResponse.ts';
 import type { KeyValue__Output } from '../../gen/mvccpb/KeyValue.ts';
-import { findProtoFolder } from '../proto-folder.ts';
+import { ETCD_DEFINITIONS } from '../../gen/etcd-definitions.ts';
 
 /** The same as in test/tools/generate-types.mjs. */
 const LOADING = { longs: Number, enums: String, defaults: true, oneofs: true } as const;
@@ -40,7 +40,7 @@ export interface Methods {
 }
 
 export function loadMethods(): Methods {
-  const loaded = loadSync(['etcd/rpc.proto', 'etcd/auth.proto'], { ...LOADING, includeDirs: [findProtoFolder()] });
+  const loaded = fromJSON(ETCD_DEFINITIONS, LOADING);
   const service = (name: string): unknown => loaded[`etcdserverpb.${name}`];
   return {
     kv: service('KV') as KVDefinition,

@@ -12,7 +12,7 @@ const PATIENCE_MS = 3_000;
 /** Before each message of gRPC: whether it is compressed, and its length. */
 const PREFIX_BYTES = 5;
 const ANSWER_BYTES_MAX = 512;
-const CAUSES: Readonly<Record<string, string>> = { ECONNREFUSED: 'connection refused', ETIMEDOUT: 'no answer' };
+const CAUSES: Readonly<Record<string, string>> = { ECONNREFUSED: 'connection refused', ETIMEDOUT: 'no response' };
 
 /** Rejects with an error that says what is there instead. */
 export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
@@ -23,7 +23,8 @@ export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
   if (secured.address !== undefined) return secured.address;
   const kind = await portKindAt(raft);
   if (kind === 'gossip') return raft;
-  if (kind === 'raft') throw new Error('its node does not say where it gossips: name that address, without http://');
+  if (kind === 'raft')
+    throw new Error('the node does not report its gossip address: specify that address, without http://');
   throw new Error(kind === undefined ? plain.cause : `that is ${PORT_NAMES[kind]}, not a Raft port`);
 }
 
@@ -44,7 +45,7 @@ async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
 
 function answerOf(session: ClientHttp2Session): Promise<Answer> {
   return new Promise((resolve) => {
-    let cause = 'no answer';
+    let cause = 'no response';
     const onError = ({ message }: Error): void => {
       // The error of the call quotes that of the connection.
       const known = Object.keys(CAUSES).find((code) => message.includes(code));

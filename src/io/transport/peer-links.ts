@@ -19,6 +19,8 @@ import type { TlsIdentity } from '../tls/tls-identity.ts';
 import { GOSSIP_ADDRESS_PATH } from './gossip-address.ts';
 import { PeerListener } from './peer-listener.ts';
 import { PeerStream } from './peer-stream.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** A link without an echo for this long after a frame is dead, whatever TCP says: 2 E (raft.md, stack of redialling). */
 const SILENT_MS = 500;
@@ -65,6 +67,8 @@ export interface PeerLinkEvents {
   /** `sender`: what its certificate proves; undefined without TLS. */
   frame(bytes: Uint8Array, sender?: NodeProof): void;
   unreachable(peer: MemberId): void;
+  /** Receives unexpected errors, each of which has ended one incoming stream or connection. */
+  readonly reportFailure?: ReportFailure;
   /** Where this node gossips, for who knows its Raft endpoint only. */
   readonly gossipAddress?: () => Endpoint;
 }
@@ -126,6 +130,7 @@ export class PeerLinks implements AsyncDisposable {
         requestBytes: PEER_FRAME_BYTES_MAX,
       },
       onFault: () => this.#listener?.onMalformed(),
+      reportFailure: (error, operation) => events.reportFailure?.(error, operation),
     });
   }
 
@@ -141,10 +146,10 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   /** Binds; resolves with what was bound. Rejects with the system's error. */
-  async listen(at: Endpoint): Promise<Endpoint> {
+  async listen(at: Endpoint, admit?: AdmitConnection): Promise<Endpoint> {
     this.#listener = await PeerListener.open({
       at,
-      connectionsMax: LINKS_MAX,
+      admit,
       identity: this.#identity,
       accept: (socket) => {
         this.#server.accept(socket, peerOf(socket, this.#identity));
@@ -327,7 +332,7 @@ export class PeerLinks implements AsyncDisposable {
   #onExchange(call: GrpcCall): void {
     const sender = nodeProof(call.peer);
     if (this.#identity?.plain === 'refused' && sender === undefined) {
-      const message = 'only nodes of this cluster may connect here, with their certificate';
+      const message = 'only nodes of this cluster may connect to this port, and they must present their certificate';
       call.end({ code: STATUS.unauthenticated, message });
       return;
     }
@@ -352,7 +357,7 @@ export class PeerLinks implements AsyncDisposable {
 
   #sayGossipAddress(call: GrpcCall): void {
     const address = this.#events.gossipAddress?.();
-    if (address === undefined) call.end({ code: STATUS.unimplemented, message: 'this node does not tell it' });
+    if (address === undefined) call.end({ code: STATUS.unimplemented, message: 'this node does not disclose it' });
     else call.reply(Buffer.from(formatEndpoint(address)));
   }
 

@@ -5,11 +5,12 @@ import { SecureAccept } from '../tls/secure-accept.ts';
 import type { TlsIdentity } from '../tls/tls-identity.ts';
 import { atHttp2Opening } from './http2-preface.ts';
 import { listenAt } from './listen-at.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 export interface PeerListenerOptions {
   readonly at: Endpoint;
-  /** Limit of connections; further ones are closed. */
-  readonly connectionsMax: number;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
   readonly identity: TlsIdentity | undefined;
   /** Called for each new connection. */
   readonly accept: (socket: Socket) => void;
@@ -43,14 +44,14 @@ export class PeerListener {
   static async open(options: PeerListenerOptions): Promise<PeerListener> {
     const { at } = options;
     const server = createServer({ noDelay: true });
-    server.maxConnections = options.connectionsMax;
     const listener = new PeerListener(server, options);
     server.on('connection', (socket) => {
+      if (options.admit?.(socket) === false) {
+        listener.refused += 1;
+        return;
+      }
       listener.accepted += 1;
       listener.#secure.take(socket);
-    });
-    server.on('drop', () => {
-      listener.refused += 1;
     });
     await listenAt(server, at);
     // Later errors concern single connections (such as too many open files).

@@ -29,9 +29,9 @@ export const PORT_NAMES: Readonly<Record<PortKind, string>> = {
   raft: 'the Raft port of a funknode',
   management: 'the management port of a funknode',
   http: 'the HTTP port of a funknode',
-  etcd: 'a port for clients of etcd',
-  gRPC: 'a gRPC port of some other program',
-  HTTP: 'an HTTP port of some other program',
+  etcd: 'an etcd client port',
+  gRPC: 'a gRPC port of another program',
+  HTTP: 'an HTTP port of another program',
 };
 
 /** Undefined when nothing answers, or something unknown. Never rejects. */

@@ -1,6 +1,7 @@
 /** Asks the kernel of another machine whether a process holds a port there, for both UDP and TCP. */
 import { createSocket } from 'node:dgram';
-import { connect, isIPv6 } from 'node:net';
+import { connect } from 'node:net';
+import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 
 /** A refusal takes one round trip. Longer than those of nearly all networks; what comes later counts as silence. */
@@ -20,7 +21,7 @@ export async function isPortRefused({ to, bytes }: Question, from: string): Prom
 
 /** Only a connected socket is told of a refusal (ICMP port unreachable). */
 async function isDatagramRefused(to: Endpoint, bytes: Uint8Array, from: string): Promise<boolean> {
-  const socket = createSocket({ type: isIPv6(to.host) ? 'udp6' : 'udp4' });
+  const socket = createSocket({ type: isIPv6Address(to.host) ? 'udp6' : 'udp4' });
   const isRefused = await new Promise<boolean>((resolve) => {
     const timer = setTimeout(resolve, ANSWER_MS, false);
     socket.on('error', (error: NodeJS.ErrnoException) => {

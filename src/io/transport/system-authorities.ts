@@ -1,6 +1,7 @@
 /** The certificate authorities of this machine. Node.js has a list of its own by default. */
-import { readFile } from 'node:fs/promises';
 import * as tls from 'node:tls';
+import { readPem } from '../tls/pem-files.ts';
+import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
 
 /** Bundles of Debian and Alpine, Red Hat, SUSE, BSD and macOS. */
 const BUNDLES: readonly string[] = [
@@ -18,18 +19,18 @@ interface WithSystemStore {
 /** In PEM: those of the system or of `SSL_CERT_FILE`, those of Node.js, and those of `NODE_EXTRA_CA_CERTS`. */
 export async function systemAuthorities(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
   const named = env['SSL_CERT_FILE'];
-  const bundle = named === undefined ? await firstOf(BUNDLES) : await readFile(named, 'utf8');
+  const bundle = named === undefined ? firstOf(BUNDLES) : readPem(named, { isReload: false });
   const extra = env['NODE_EXTRA_CA_CERTS'];
   const system = bundle === undefined ? ((tls as WithSystemStore).getCACertificates?.('system') ?? []) : [bundle];
-  const added = extra === undefined ? [] : [await firstOf([extra])];
+  const added = extra === undefined ? [] : [firstOf([extra])];
   const all = [...system, ...tls.rootCertificates, ...added];
   return Buffer.from(all.filter((one) => one !== undefined).join('\n'));
 }
 
-async function firstOf(paths: readonly string[]): Promise<string | undefined> {
+function firstOf(paths: readonly string[]): string | undefined {
   for (const path of paths) {
-    const text = await readFile(path, 'utf8').catch(() => undefined);
-    if (text !== undefined) return text;
+    const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX });
+    if (typeof text === 'string') return text;
   }
   return undefined;
 }

@@ -7,11 +7,10 @@ import type { StreamId } from '../../model/ids.ts';
 import { atFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { listenAt } from './listen-at.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** TCP timeout of memberlist (LAN profile): an exchange without progress ends after it. */
 const IDLE_MS = 10_000;
-/** The same limit as in memberlist; further connections are closed without an answer. */
-const ACCEPTED_MAX = 128;
 const OPENED_MAX = 256;
 /** Addresses that are diagnosed at a time. */
 const PORTS_ASKED_MAX = 8;
@@ -20,7 +19,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
   EHOSTUNREACH: 'no route to host',
-  ENETUNREACH: 'no route to that network',
+  ENETUNREACH: 'network is unreachable',
   ETIMEDOUT: 'timed out',
 };
 
@@ -33,6 +32,8 @@ export interface StreamEvents {
 }
 
 export interface StreamOptions {
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
   /** The advertised host; default: the listen address. */
   readonly toldHost?: (() => string) | undefined;
   /** Takes connections that begin with TLS: a secured node serves those who want to join here, too. */
@@ -59,7 +60,9 @@ export class TcpStreams implements AsyncDisposable {
     this.#server = server;
     this.#local = local;
     this.#events = events;
-    server.on('connection', (socket) => this.#onConnection(socket));
+    server.on('connection', (socket) => {
+      if (options.admit?.(socket) !== false) this.#onConnection(socket);
+    });
     server.on('error', () => {}); // After `listen` there are only errors of single connections.
   }
 
@@ -86,7 +89,7 @@ export class TcpStreams implements AsyncDisposable {
     const own = this.#toldHost();
     if (isLoopback(own) && !isHere(to.host)) {
       // That node would spread a wrong address for us and then declare us failed.
-      const reason = `this node uses ${own}, which other machines cannot reach: give it another --interface`;
+      const reason = `this node uses ${own}, which other machines cannot reach: set a different --interface`;
       setImmediate(() => this.#events.closed(stream, reason));
       return;
     }
@@ -128,10 +131,6 @@ export class TcpStreams implements AsyncDisposable {
   }
 
   #onConnection(socket: Socket): void {
-    if (this.#accepted >= ACCEPTED_MAX) {
-      socket.destroy();
-      return;
-    }
     this.#accepted += 1;
     const leave = (): void => {
       this.#accepted -= 1;
@@ -206,11 +205,7 @@ export class TcpStreams implements AsyncDisposable {
     const kind = await portKindAt(to);
     this.#portsAsked -= 1;
     const isOther = kind !== undefined && kind !== 'gossip';
-    this.#onClosed(
-      stream,
-      socket,
-      isOther ? `that is ${PORT_NAMES[kind]}; gossip is on 7946 unless it was set` : failure,
-    );
+    this.#onClosed(stream, socket, isOther ? `that is ${PORT_NAMES[kind]}; the default gossip port is 7946` : failure);
   }
 
   #onClosed(stream: StreamId, socket: Socket, failure: string | undefined): void {

@@ -1,6 +1,6 @@
 /** A UDP socket. Sending never throws: packets that cannot be sent are lost. */
 import { createSocket, type Socket } from 'node:dgram';
-import { isIPv6 } from 'node:net';
+import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { DatagramPort } from '../../model/ports/datagram-port.ts';
 import type { SecureDatagrams } from '../tls/secure-datagrams.ts';
@@ -76,7 +76,7 @@ export class UdpSocket implements DatagramPort {
 }
 
 async function boundSocket(at: Endpoint): Promise<Socket> {
-  const socket = createSocket({ type: isIPv6(at.host) ? 'udp6' : 'udp4' });
+  const socket = createSocket({ type: isIPv6Address(at.host) ? 'udp6' : 'udp4' });
   await new Promise<void>((resolve, reject) => {
     socket.once('error', (error) => {
       socket.close();
@@ -89,8 +89,8 @@ async function boundSocket(at: Endpoint): Promise<Socket> {
   });
   try {
     socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
-  } catch (error) {
-    if (!(error instanceof Error)) throw error; // Keep the default of the kernel.
+  } catch {
+    // Keep the default of the kernel.
   }
   return socket;
 }

@@ -58,18 +58,20 @@ export interface ShardAcquisition {
 
 export interface ShardHooks {
   /**
-   * Called when shards must be released; `owns` is false for them already. Resolve when the work under way is done. If it resolves after `deadlineMs` (by
-   * `now()`), or rejects, this node loses its lease: it logs an error, and the shards move when the lease has run out. Resolving after the signal was
-   * aborted is harmless. Without the hook shards are released at once.
+   * Called when shards must be released; `owns` already returns undefined for them. Resolve when the work in progress
+   * is done. If the hook rejects, or resolves after `deadlineMs` (on the clock of `now()`), this node logs an error and
+   * loses its lease, and the shards move when the lease has expired. Resolving after the signal was aborted is
+   * harmless. Default: shards are released immediately.
    */
   readonly onRelease?: (shards: readonly ShardId[], deadlineMs: number, release: ShardRelease) => Promise<void>;
   /**
-   * Called when this node has gained shards, with what their last owner handed over. `owns` is true for them once the hook has resolved and the lease runs:
-   * load what they need first. A hook that rejects is called again for the shards that this node still owns, after 1 s and then at growing intervals of 30 s
-   * at most. For one shard it is never called before an `onRelease` with that shard has settled.
+   * Called when this node has gained shards, with the state that their last owner handed over. `owns` confirms them
+   * once the hook has resolved and the lease is valid, so load what they need here. A hook that rejects is retried for
+   * the shards that this node still owns, after 1 s and then with a back-off of up to 30 s. It is never called for a
+   * shard before the `onRelease` for that shard has settled. Default: shards are served immediately.
    */
   readonly onAcquire?: (acquisition: ShardAcquisition) => Promise<void>;
-  /** True: `owns` is true at once, while `onAcquire` runs. Default false. */
+  /** Makes `owns` confirm new shards immediately, while `onAcquire` is still running. Default: false. */
   readonly servesBeforeAcquired?: boolean;
 }
 
@@ -81,7 +83,7 @@ export class HookOverError extends FunkError {
   readonly reason: HookEnd;
 
   constructor(reason: HookEnd) {
-    super(`the call of this hook is void: ${reason}`);
+    super(`this hook call was cancelled: ${reason}`);
     this.reason = reason;
   }
 }

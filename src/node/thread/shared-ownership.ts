@@ -6,8 +6,7 @@
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership, ServingEdition } from '../../model/shard-map.ts';
-import type { Clock } from '../../model/ports/clock.ts';
-import { jumpBeyond } from '../../io/system-clock.ts';
+import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 
 /** `--shards` goes no higher. */
 const SHARDS_MAX = 65_535;
@@ -87,11 +86,12 @@ export class OwnershipWriter {
 
 export class OwnershipReader {
   readonly #words: Int32Array;
-  readonly #clock: Clock;
+  readonly #clock: ReadableClock;
   readonly #number: NumberInWords = new NumberInWords();
   #isAsking = false;
 
-  constructor(memory: SharedArrayBuffer, clock: Clock) {
+  /** The monotonic time of `clock` must not be behind the writer's: see `ThreadClock`. */
+  constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
     this.#words = new Int32Array(memory);
     this.#clock = clock;
   }

@@ -55,7 +55,7 @@ export class ThreadHost {
     this.#handle = handle;
     this.#node = node;
     answerQuestions(this.#ports.questions, this.#ports.memory.words, (question) => this.#answer(handle, question));
-    this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir });
+    this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir, nowMs: handle.now() });
   }
 
   started(outcome: { readonly failure: unknown } | undefined): void {
@@ -188,9 +188,9 @@ export class ThreadHost {
       });
   }
 
-  #reload({ id, config }: Extract<ToThread, { kind: 'reload' }>): void {
+  #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
     const node = present(this.#node, 'a reload comes after `running`');
-    node.reload(config).then(
+    node.reload(config, problems).then(
       (value) => this.#queue.send({ kind: 'answer', id, value }),
       (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: failureOf(error) }),
     );
@@ -202,6 +202,8 @@ export class ThreadHost {
         return { kind: 'view', seq: this.#queue.seq, view: this.#views.answer(handle.view(), question.basis) };
       case 'stats':
         return { kind: 'stats', stats: handle.stats() };
+      case 'clock':
+        return { kind: 'clock', nowMs: handle.now() };
       case 'material':
         return { kind: 'material', material: this.#node?.material };
       case 'confirmShardMap':

@@ -36,7 +36,7 @@ export type ToThread =
   /** `NodeHandle.ask`; answered by `answer` or `failed`. */
   | { readonly kind: 'request'; readonly id: number; readonly name: RequestName; readonly input: unknown }
   /** `NodeRunner.reload`; answered as a request is. */
-  | { readonly kind: 'reload'; readonly id: number; readonly config: NodeConfig }
+  | { readonly kind: 'reload'; readonly id: number; readonly config: NodeConfig; readonly problems: readonly string[] }
   /** The caller has aborted the request. */
   | { readonly kind: 'abort'; readonly id: number }
   | { readonly kind: 'released'; readonly version: number; readonly states: readonly ShardState[] }
@@ -65,6 +65,8 @@ export type FromThread =
       readonly view: ViewAnswer;
       readonly stats: NodeStats;
       readonly dataDir: string | undefined;
+      /** The monotonic clock of the node's thread. */
+      readonly nowMs: number;
     }
   | { readonly kind: 'started' }
   | { readonly kind: 'startFailed'; readonly failure: ThreadFailure }
@@ -99,6 +101,7 @@ export type Question =
   /** `basis`: the edition of the view that the application has; 0 for none. */
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
+  | { readonly kind: 'clock' }
   /** See `NodeRunner.material`. */
   | { readonly kind: 'material' }
   | { readonly kind: 'confirmShardMap'; readonly node: NodeId; readonly version: number };
@@ -107,5 +110,6 @@ export type Answer =
   /** `seq`: number of the newest event that the view includes. */
   | { readonly kind: 'view'; readonly seq: number; readonly view: ViewAnswer }
   | { readonly kind: 'stats'; readonly stats: NodeStats }
+  | { readonly kind: 'clock'; readonly nowMs: number }
   | { readonly kind: 'material'; readonly material: TlsMaterial | undefined }
   | { readonly kind: 'confirmShardMap'; readonly success: boolean; readonly currentIndex: number };

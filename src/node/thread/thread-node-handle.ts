@@ -12,17 +12,19 @@ import type { NodeView } from '../../model/node-view.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
 import type { Ownership, ShardState } from '../../model/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../handle/handle-arguments.ts';
-import { StoppedError } from '../../handle/handle-errors.ts';
+import { OutcomeUnknownError, StoppedError } from '../../handle/handle-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../../handle/node-handle.ts';
 import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../../handle/node-requests.ts';
 import { callListener, callListenerSoon } from '../guarded-calls.ts';
 import { OwnershipReader } from './shared-ownership.ts';
-import { SystemClock } from '../../io/system-clock.ts';
+import type { ReadableClock } from '../../io/system-clock.ts';
 import type { Answer, LastReadings, Question, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ViewReceiver } from './thread-view.ts';
 
 export interface ThreadLink {
   readonly memory: ThreadMemory;
+  /** The clock of the node's thread. */
+  readonly clock: ReadableClock;
   post(message: ToThread): void;
   /** Blocks. Undefined when the thread does not answer. */
   read(question: Question): Answer | undefined;
@@ -31,6 +33,8 @@ export interface ThreadLink {
 interface Waiting {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
+  /** The request writes keys, so it may take effect even if the thread ends without an answer. */
+  readonly isWrite?: boolean;
 }
 
 interface Subscription {
@@ -45,7 +49,7 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 
   readonly #link: ThreadLink;
-  readonly #clock: SystemClock = new SystemClock();
+  readonly #clock: ReadableClock;
   readonly #ownership: OwnershipReader;
   readonly #views: ViewReceiver = new ViewReceiver();
   readonly #subscriptions: Set<Subscription> = new Set();
@@ -63,6 +67,7 @@ export class ThreadNodeHandle extends NodeHandle {
   constructor(link: ThreadLink, { view, stats }: LastReadings) {
     super();
     this.#link = link;
+    this.#clock = link.clock;
     this.#ownership = new OwnershipReader(link.memory.ownership, this.#clock);
     this.#views.take(view);
     this.#stats = stats;
@@ -116,7 +121,8 @@ export class ThreadNodeHandle extends NodeHandle {
       const id = this.#lastId;
       // What cannot be cloned throws here, and rejects.
       this.#link.post({ kind: 'request', id, name, input: withCompactBytes(checked) });
-      this.#waiting.set(id, { resolve, reject });
+      const isWrite = name === 'kv' && (checked as RequestInput<'kv'>).request.kind === 'mutate';
+      this.#waiting.set(id, { resolve, reject, isWrite });
       return () => {
         this.#waiting.delete(id);
         this.#post({ kind: 'abort', id });
@@ -126,11 +132,11 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 
   /** See `NodeRunner`. */
-  async reload(config: NodeConfig): Promise<ReloadReport> {
+  async reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
     return await new Promise((resolve, reject) => {
       if (this.#isOver) throw stopped();
       this.#lastId += 1;
-      this.#link.post({ kind: 'reload', id: this.#lastId, config });
+      this.#link.post({ kind: 'reload', id: this.#lastId, config, problems });
       this.#waiting.set(this.#lastId, { resolve: (report) => resolve(report as ReloadReport), reject });
     });
   }
@@ -170,7 +176,8 @@ export class ThreadNodeHandle extends NodeHandle {
       this.#views.take(last.view);
       this.#stats = last.stats;
     } else this.#views.giveUpLease();
-    for (const { reject } of this.#waiting.values()) reject(stopped());
+    for (const { reject, isWrite } of this.#waiting.values())
+      reject(isWrite === true ? new OutcomeUnknownError('the node has stopped') : stopped());
     this.#waiting.clear();
     this.#subscriptions.clear();
     this.#lastEvent ??= { kind: 'stopped', reason: 'the node has stopped', exitCode: 0 };

@@ -43,6 +43,8 @@ export class Passwords {
 
   /** `kept`: the hash in the store; false for an empty one, after the same time. Rejects with {@link BusyError}. */
   async isRight(password: string, kept: string): Promise<boolean> {
+    // Version 0.2.0 stored the hash of an empty password when a request had none.
+    if (password === '') return false;
     const mark = createHmac('sha256', this.#secret).update(`${kept}\0${password}`).digest('base64');
     if (this.#known.has(mark)) return true;
     const [, log2, blockSize, parallelization, salt = '', hash = ''] = FORM.exec(kept) ?? [];
@@ -56,7 +58,8 @@ export class Passwords {
   }
 
   async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#waiting >= WAITING_MAX) throw new BusyError(`${WAITING_MAX} passwords wait on this node already`);
+    if (this.#waiting >= WAITING_MAX)
+      throw new BusyError(`${WAITING_MAX} password checks are already pending on this node`);
     this.#waiting += 1;
     const done = this.#last.then(work);
     this.#last = done.catch(() => undefined);

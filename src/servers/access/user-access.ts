@@ -42,6 +42,8 @@ export interface UserAccessOptions {
   readonly tokenMs?: number;
   /** True unless given. A node that does not sign tokens for logins leaves them to the leader. */
   readonly signsLogins?: boolean;
+  /** The ID of this node. Its own certificate grants access to keys here, as `node.kv` does: the recipes of an embedded node use it. */
+  readonly ownId?: string;
   readonly memory?: EnforcementMemory | undefined;
   readonly audit?: AuditLog;
 }
@@ -92,7 +94,10 @@ export class UserAccess implements AccessControl, Logins {
     if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) return { kind: 'unknown', reason: whyUnknown(caller, this.#view) };
-    if (credential.kind === 'node') return refusalOfNode(credential.identity, need);
+    if (credential.kind === 'node') {
+      const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
+      return isOwnKeyAccess && this.#options.followsStore ? undefined : refusalOfNode(credential.identity, need);
+    }
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${lack(need)}` };
@@ -218,7 +223,10 @@ export class UserAccess implements AccessControl, Logins {
   }
 }
 
-const UNREADY: Refusal = { kind: 'unready', reason: 'no leader has told this node yet whether the cluster has users' };
+const UNREADY: Refusal = {
+  kind: 'unready',
+  reason: 'this node has not yet learned from a leader whether the cluster has users',
+};
 
 /** What a node answers without a leader. */
 function isAnsweredAlone(need: Need): boolean {
@@ -228,20 +236,27 @@ function isAnsweredAlone(need: Need): boolean {
 /** Nodes ask each other what they cannot answer, for callers whom they have checked. */
 function refusalOfNode({ nodeId, role }: Extract<Identity, { kind: 'node' }>, need: Need): Refusal | undefined {
   if (role === 'voter' || isAnsweredAlone(need)) return undefined;
-  const advice = 'for a user with a certificate, ask a voter';
-  return { kind: 'forbidden', reason: `node ${nodeId} is no voter, and may only look at the cluster: ${advice}` };
+  const advice = 'to use a user certificate, connect to a voter';
+  return {
+    kind: 'forbidden',
+    reason: `node ${nodeId} is not a voter, so it has read-only access to the cluster: ${advice}`,
+  };
 }
 
 function whyUnknown({ identity, token, removed }: Caller, view: AuthView): string {
   if (removed !== undefined) return removedText(removed);
   if (isBlank(view) && (token !== undefined || identity !== undefined))
-    return 'this node has had no leader since its start, and knows no users yet: use a certificate of the user root';
-  if (token !== undefined) return 'the token or password is wrong, has ended, or was revoked';
-  if (identity?.kind === 'user') return `user ${identity.user} of the certificate is not a user of this cluster`;
-  return 'this cluster needs a certificate, a token, or a user and password';
+    return (
+      'this node has had no leader since it started, so it has not loaded ' +
+      'any users: use a certificate of the user root'
+    );
+  if (token !== undefined) return 'the token or password is invalid, expired or revoked';
+  if (identity?.kind === 'user') return `the certificate's user ${identity.user} does not exist in this cluster`;
+  return 'this cluster requires a certificate, a token, or a user name and password';
 }
 
 function lack(need: Need): string {
-  if (need.kind === 'manage') return `lacks the right "${need.right}": role ${MANAGEMENT_ROLES[need.right]} gives it`;
+  if (need.kind === 'manage')
+    return `lacks the "${need.right}" permission, which role ${MANAGEMENT_ROLES[need.right]} grants`;
   return need.kind === 'writeKeys' ? 'may not write these keys' : 'may not read these keys';
 }

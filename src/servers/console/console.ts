@@ -24,9 +24,12 @@ import type { PageFile, PageFiles } from './page-files.ts';
 import { PictureFeed } from './picture-feed.ts';
 import type { Reach } from './silent-members.ts';
 import { tellKeys } from './store-reads.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import { PageProblem } from './page-problem.ts';
 
 export interface ConsoleOptions extends VitalsSources {
   readonly files: PageFiles;
+  readonly reportFailure: ReportFailure;
   readonly access?: AccessControl | undefined;
   /** Undefined: the node has no management port, so the page shows its stream alone. */
   readonly ask?: AskManagement | undefined;
@@ -54,8 +57,8 @@ interface Answer {
   readonly body: string;
 }
 
-const NOT_FOUND: Answer = { status: 404, body: 'there is nothing here; see /\n' };
-const NOT_ALLOWED: Answer = { status: 405, body: 'only GET and HEAD\n' };
+const NOT_FOUND: Answer = { status: 404, body: 'not found; see /\n' };
+const NOT_ALLOWED: Answer = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const ASK = '/console/ask';
 /** What they answer is for the page alone. */
 const TELLING: readonly string[] = [
@@ -70,8 +73,9 @@ const TELLING: readonly string[] = [
   '/console/changed',
   '/console/events',
 ];
-const FOREIGN: Answer = { status: 403, body: 'the console answers its own page alone, not those of other sites\n' };
-const FULL: Answer = { status: 503, body: `${STREAMS_MAX} consoles are open at this node; use another one\n` };
+const FOREIGN: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
+const FAILED: PageAnswer = { status: 500, body: { problem: 'internal error; see the log of this node' } };
+const FULL: Answer = { status: 503, body: `${STREAMS_MAX} consoles are already open on this node; use another node\n` };
 
 export class Console {
   readonly #options: ConsoleOptions;
@@ -98,6 +102,7 @@ export class Console {
       handle,
       wall,
       reach: options.reach,
+      reportFailure: options.reportFailure,
       facts: () => ({ version, certificate: identity === undefined ? null : certificateOf(identity, wall()) }),
     });
   }
@@ -111,6 +116,18 @@ export class Console {
   /** Resolves with the status. */
   async answer(request: IncomingMessage, response: ServerResponse): Promise<number> {
     const path = request.url?.replace(/\?.*/s, '') ?? '/';
+    try {
+      return await this.#answer(request, response, path);
+    } catch (error) {
+      if (error instanceof PageProblem) return sendJson(response, { status: 409, body: { problem: error.message } });
+      this.#options.reportFailure(error, `${request.method} ${TELLING.includes(path) ? path : '/console/'}`);
+      if (!response.headersSent) return sendJson(response, FAILED);
+      response.destroy();
+      return FAILED.status;
+    }
+  }
+
+  async #answer(request: IncomingMessage, response: ServerResponse, path: string): Promise<number> {
     const refused = await this.#refusal(request, path);
     if (refused !== undefined) return sendText(response, refused);
     if (path === '/console/stream') return this.#stream(request, response);
@@ -119,14 +136,14 @@ export class Console {
       if (path === ASK) return sendJson(response, await this.#calls.answer(request, peer));
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
-    if (path === '/console/routing') return sendJson(response, await told(() => this.#routing(request)));
-    if (path === '/console/vitals') return sendJson(response, await told(() => this.#vitalsOf(request)));
-    if (path === '/console/own') return sendJson(response, await told(() => this.#ownPart(request)));
+    if (path === '/console/routing') return sendResult(response, await this.#routing(request));
+    if (path === '/console/vitals') return sendResult(response, await this.#vitalsOf(request));
+    if (path === '/console/own') return sendResult(response, await this.#ownPart(request));
     if (path === '/console/rooms')
-      return sendJson(response, await told(() => readRooms(this.#options.storeFor(this.#callerOf(request)))));
-    if (path === '/console/events') return sendJson(response, await told(() => this.#events(request)));
-    if (path === '/console/keys') return sendJson(response, await told(() => this.#keys(request)));
-    if (path === '/console/changed') return sendJson(response, await told(() => this.#changed(request, response)));
+      return sendResult(response, await readRooms(this.#options.storeFor(this.#callerOf(request))));
+    if (path === '/console/events') return sendResult(response, await this.#events(request));
+    if (path === '/console/keys') return sendResult(response, await this.#keys(request));
+    if (path === '/console/changed') return sendResult(response, await this.#changed(request, response));
     const file = await this.#options.files.read(path === '/' ? '/index.html' : path.slice('/console'.length));
     return file === undefined ? sendText(response, NOT_FOUND) : this.#sendFile(request, response, file);
   }
@@ -150,17 +167,17 @@ export class Console {
     const name = queryOf(request).get('name') ?? id;
     if (name === id) return handle.stats().routing;
     const member = members.find((one) => one.name === name);
-    if (member === undefined) throw new Error(`${id} knows no member of this name`);
+    if (member === undefined) throw new PageProblem(`${id} does not know a member with this name`);
     const stats = await this.#others.read(member, 'routing');
     if (typeof stats === 'object' && stats !== null && 'requests' in stats) return stats;
-    throw new Error(`${name} does not answer ${id} at its HTTP port`);
+    throw new PageProblem(`${name} is not responding to ${id} on its HTTP port`);
   }
 
   /** `?part=vitals&name=n1`: for the console of another node. Never passed on. */
   async #ownPart(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
     const query = queryOf(request);
-    if (query.get('name') !== handle.view().id) throw new Error('this is another node');
+    if (query.get('name') !== handle.view().id) throw new PageProblem('the request reached a different node');
     return query.get('part') === 'routing' ? handle.stats().routing : await this.#own.read();
   }
 
@@ -187,7 +204,7 @@ export class Console {
     const query = queryOf(request);
     const [prefix, after] = [query.get('under') ?? '', numberIn(query, 'after')];
     const gone = new AbortController();
-    response.once('close', () => gone.abort());
+    onGone(response, () => gone.abort());
     const store = this.#options.storeFor(this.#callerOf(request));
     return { changed: await keysChanged(store, { prefix, after }, gone.signal) };
   }
@@ -231,17 +248,19 @@ export class Console {
       response.end();
       return 200;
     }
-    this.#streams.add(response);
     const caller = this.#access.lasting(this.#callerOf(request));
     const forget = this.#access.onChange(() => {
       const refusal = this.#access.refusal(caller, READ);
       if (refusal !== undefined && refusal.kind !== 'unready') response.end();
     });
     const leave = this.#feed.open((message) => {
+      // A stream that was ended stays open until its client has read the rest.
+      if (response.writableEnded) return;
       response.write(`data: ${message}\n\n`);
       if (response.writableLength > UNREAD_BYTES_MAX) response.destroy();
     });
-    response.once('close', () => {
+    this.#streams.add(response);
+    onGone(response, () => {
       leave();
       forget();
       this.#streams.delete(response);
@@ -292,16 +311,28 @@ function queryOf({ url = '' }: IncomingMessage): URLSearchParams {
 function numberIn(query: URLSearchParams, name: string): number {
   const number = Number(query.get(name) ?? 0);
   if (Number.isSafeInteger(number) && number >= 0) return number;
-  throw new Error(`${name} is a whole number`);
+  throw new PageProblem(`${name} must be a whole number`);
 }
 
-/** A refusal as the page shows it. */
-async function told(answer: () => Promise<object>): Promise<PageAnswer> {
-  try {
-    return { status: 200, body: await answer() };
-  } catch (error) {
-    return { status: 409, body: { problem: error instanceof Error ? error.message : String(error) } };
+function sendResult(response: ServerResponse, body: object): number {
+  return sendJson(response, { status: 200, body });
+}
+
+/** Calls `listener` once when the client is gone. A response that waits behind another on its connection gets no `close` event of its own. */
+function onGone(response: ServerResponse, listener: () => void): void {
+  const { socket } = response.req;
+  if (socket.destroyed) {
+    listener();
+    return;
   }
+  const once = (): void => {
+    socket.off('close', once);
+    response.off('close', once);
+    listener();
+  };
+  // The server limits the pipelined requests of a connection, and so these listeners.
+  socket.setMaxListeners(0).on('close', once);
+  response.on('close', once);
 }
 
 const SAFE_HEADERS: Readonly<Record<string, string>> = {
@@ -312,7 +343,10 @@ const SAFE_HEADERS: Readonly<Record<string, string>> = {
 
 function unknownName(name: string): Answer {
   const shown = name.replace(/[^\w.-]/g, '?').slice(0, 100);
-  const body = `${shown} is a name that anybody could have pointed here, so this node does not answer the console under it: open the console by the address of the node, or by its name without the domain; or start the node with --console-name ${shown}\n`;
+  const body =
+    `the console is not served under the host name ${shown}, because anyone could point ` +
+    "that name at this node: open the console by the node's address or by its name without " +
+    `the domain, or start the node with --console-name ${shown}\n`;
   return { status: 421, body };
 }
 

@@ -34,7 +34,7 @@ export class OtherConsoles {
       const text = await new Promise<string>((resolve, reject) => {
         const request = get({ ...endpoint, path, agent: this.#agent, headers: { host: SERVER_NAME } });
         request.on('response', (response) => resolve(textOf(response))).on('error', reject);
-        timer = setTimeout(() => request.destroy(new Error('no answer in time')), ANSWER_MS);
+        timer = setTimeout(() => request.destroy(new Error('no response in time')), ANSWER_MS);
       });
       return JSON.parse(text);
     } catch {
@@ -55,7 +55,7 @@ function textOf(response: IncomingMessage): Promise<string> {
     response.setEncoding('utf8').on('error', reject);
     response.on('data', (part: string) => {
       text += part;
-      if (text.length > ANSWER_LENGTH_MAX) response.destroy(new Error('the answer is too long'));
+      if (text.length > ANSWER_LENGTH_MAX) response.destroy(new Error('the response is too large'));
     });
     response.on('end', () => (response.statusCode === 200 ? resolve(text) : reject(new Error(text))));
   });

@@ -7,6 +7,7 @@ import type { Asker, AskManagement } from '../../handle/local-calls.ts';
 import { callerOf } from '../../handle/passed-caller.ts';
 import { isLoopbackAsker } from './asking-browser.ts';
 import type { AskStatus } from './member-vitals.ts';
+import { isObject } from '../../base/arguments.ts';
 
 /** What one node says of itself, and of others: the page compares them. */
 const OF_ANY_NODE: readonly string[] = ['funk.v1.Node/GetStatus', 'funk.v1.Node/ListMembers'];
@@ -38,11 +39,14 @@ const METHODS: Readonly<Record<string, boolean>> = {
 };
 
 const REQUEST_BYTES_MAX = 64 * 1024;
+/** No message of the management port is nested as deeply. */
+const REQUEST_DEPTH_MAX = 16;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 const NO_ACTIONS =
-  'Without --secure, the cluster can be changed from its own machines alone: open http://127.0.0.1 there, at the same port, or tunnel to it with ssh -L';
+  'Without --secure, the cluster can only be changed from its own machines: ' +
+  'open http://127.0.0.1 on one of them, with the same port, or tunnel to it with ssh -L';
 
-const NO_RIGHT = 'you may look at the cluster, and not change it';
+const NO_RIGHT = 'you have read-only access to the cluster';
 
 export interface PageAnswer {
   readonly status: number;
@@ -79,15 +83,16 @@ export class PageCalls {
 
   async answer(request: IncomingMessage, peer: Peer): Promise<PageAnswer> {
     // Other sites can send a form without asking first, but no JSON.
-    if (request.headers['content-type'] !== 'application/json') return problem(415, 'send application/json');
+    if (request.headers['content-type'] !== 'application/json')
+      return problem(415, 'the content type must be application/json');
     const asked = await readCall(request);
     if (typeof asked === 'string') return problem(400, asked);
     const { method, node } = asked;
-    const isChange = METHODS[method];
-    if (isChange === undefined) return problem(404, `the console does not ask for ${method}`);
+    const isChange = Object.hasOwn(METHODS, method) ? METHODS[method] : undefined;
+    if (isChange === undefined) return problem(404, `${method} is not available through the console`);
     if (node !== undefined && !OF_ANY_NODE.includes(method))
-      return problem(400, `${method} is asked of the node of the page alone`);
-    if (this.#ask === undefined) return problem(503, 'the management port of this node is off');
+      return problem(400, `${method} can only be called on the node that serves this page`);
+    if (this.#ask === undefined) return problem(503, "this node's management port is disabled");
     if (isChange && !isLoopbackAsker(request)) {
       const { rights } = await this.#standingOf(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
@@ -122,7 +127,9 @@ function problem(status: number, text: string): PageAnswer {
 
 function askerOf(request: IncomingMessage, { address }: Peer): Asker {
   const { socket } = request;
-  const certificate = socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate() : undefined;
+  // A connection that is gone has no certificate.
+  const certificate =
+    socket instanceof TLSSocket && socket.authorized && !socket.destroyed ? socket.getPeerCertificate() : undefined;
   return { address, certificate, sent: sentWith(request) };
 }
 
@@ -141,23 +148,38 @@ interface Call {
 async function readCall(request: IncomingMessage): Promise<Call | string> {
   const parts: Buffer[] = [];
   let length = 0;
-  for await (const part of request as AsyncIterable<Buffer>) {
-    length += part.length;
-    if (length > REQUEST_BYTES_MAX) return `a request has ${REQUEST_BYTES_MAX} bytes at most`;
-    parts.push(part);
+  try {
+    for await (const part of request as AsyncIterable<Buffer>) {
+      length += part.length;
+      if (length > REQUEST_BYTES_MAX) return `a request must not exceed ${REQUEST_BYTES_MAX} bytes`;
+      parts.push(part);
+    }
+  } catch {
+    // The connection was closed or timed out.
+    return 'the body of the request is incomplete';
   }
   try {
-    const call: unknown = JSON.parse(Buffer.concat(parts).toString());
-    if (typeof call === 'object' && call !== null && 'method' in call && 'request' in call)
-      return {
-        method: String(call.method),
-        request: call.request,
-        node: 'node' in call ? String(call.node) : undefined,
-      };
+    const call = JSON.parse(Buffer.concat(parts).toString()) as Readonly<Record<string, unknown>>;
+    const { method, node, request: fields } = call;
+    if (typeof method === 'string' && isObject(fields) && (node === undefined || typeof node === 'string'))
+      return findFault(fields, REQUEST_DEPTH_MAX) ?? { method, request: fields, node };
   } catch {
     // The same answer as for other JSON.
   }
-  return 'send {"method": "…", "request": {…}}';
+  return 'the body must be {"method": "…", "request": {…}}';
+}
+
+/** Returns why a request cannot be encoded safely, if it cannot. */
+function findFault(value: unknown, depthLeft: number): string | undefined {
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (depthLeft === 0) return `a request may be nested at most ${REQUEST_DEPTH_MAX} levels deep`;
+  // protobufjs takes any object with a length for bytes, and allocates that many.
+  if (!Array.isArray(value) && 'length' in value) return 'a request must not have a field named "length"';
+  for (const part of Object.values(value)) {
+    const fault = findFault(part, depthLeft - 1);
+    if (fault !== undefined) return fault;
+  }
+  return undefined;
 }
 
 /** Bytes as base64. */

@@ -1,7 +1,7 @@
 /** The files of the page, as the build has packed them. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
+import { readBuiltPage } from './built-page.ts';
 
 export interface PageFile {
   readonly type: string;
@@ -18,13 +18,13 @@ const TYPES: Readonly<Record<string, string>> = {
   '/page.css': 'text/css; charset=utf-8',
   '/icon.svg': 'image/svg+xml',
 };
-const BUILT: string = fileURLToPath(new URL('../../console/page', import.meta.url));
 
 export class PageFiles {
-  readonly #folder: string;
+  readonly #folder: string | undefined;
   readonly #read: Map<string, Promise<PageFile | undefined>> = new Map();
 
-  constructor(folder: string = BUILT) {
+  /** `folder` replaces the built page in tests. */
+  constructor(folder?: string) {
     this.#folder = folder;
   }
 
@@ -44,7 +44,8 @@ export class PageFiles {
 
   async #open(name: string, type: string): Promise<PageFile | undefined> {
     try {
-      const packed = await readFile(`${this.#folder}${name}.gz`);
+      const file = `${name.slice(1)}.gz`;
+      const packed = await (this.#folder === undefined ? readBuiltPage(file) : readFile(`${this.#folder}/${file}`));
       const { gunzipSync } = await import('node:zlib');
       const tag = `"${createHash('sha256').update(packed).digest('base64url').slice(0, 16)}"`;
       return { type, packed, plain: () => gunzipSync(packed), tag };

@@ -8,6 +8,7 @@ import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './picture-parts.ts';
 import { type Reach, SilentMembers } from './silent-members.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /** Events come in bursts, and each update compares all members. News of the leader does not wait. */
 const UPDATE_MS_MIN = 100;
@@ -19,6 +20,7 @@ export interface FeedOptions {
   /** Milliseconds since 1970. */
   readonly wall: () => number;
   readonly facts: () => NodeFacts;
+  readonly reportFailure: ReportFailure;
   /** By TCP unless given. */
   readonly reach?: Reach | undefined;
 }
@@ -33,9 +35,11 @@ export class PictureFeed {
   #unsubscribe: (() => void) | undefined;
   #pulse: NodeJS.Timeout | undefined;
   #soon: NodeJS.Timeout | undefined;
+  readonly #update: (why?: 'pulse') => void;
 
   constructor(options: FeedOptions) {
     this.#options = options;
+    this.#update = contained(options.reportFailure, 'updating the console', (why?: 'pulse') => this.#sendChanges(why));
   }
 
   /** `viewer` gets the whole picture at once, and changes from then on. Returns the function that ends this. */
@@ -72,7 +76,7 @@ export class PictureFeed {
     this.#silent = undefined;
   }
 
-  #update(why?: 'pulse'): void {
+  #sendChanges(why?: 'pulse'): void {
     clearTimeout(this.#soon);
     this.#soon = undefined;
     const changes = this.#shown === undefined ? {} : this.#changesFor(this.#shown);

@@ -4,20 +4,22 @@ import { type KeysMessage, rangeOf } from '../../console/keys.ts';
 import type { StoreAccess } from '../../handle/store-access.ts';
 import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
+import { PageProblem } from './page-problem.ts';
 
 type Done = Extract<StoreAnswer, { kind: 'done' }>;
 
 /** What the store says, in the words of etcd, and what the reader can do about it. */
 const DENIED = 'etcdserver: permission denied';
 const NO_ROLE =
-  'No role of yours opens all the keys that this view reads. An admin gives one by funkctl role grant and funkctl user grant.';
+  'None of your roles grants access to all the keys that this view reads. ' +
+  'An admin can grant access with funkctl role grant and funkctl user grant.';
 
-/** Rejects with an error whose message is for people. */
+/** Rejects with {@link PageProblem}. */
 export function ask(store: StoreAccess, request: StoreRequest): Promise<Done> {
   return new Promise((resolve, reject) => {
     store.ask(request, (answer) => {
       if (answer.kind === 'done') resolve(answer);
-      else reject(new Error(answer.reason === DENIED ? NO_ROLE : answer.reason));
+      else reject(new PageProblem(answer.reason === DENIED ? NO_ROLE : answer.reason));
     });
   });
 }

@@ -6,6 +6,7 @@
  * reach each other, gossip suspects and fails them again and again. Instead, a node that finds no cluster on its own link, and is not part of one
  * yet, moves to the other interface as a whole. Later it only reports which nodes it hears, and which address would reach them.
  */
+import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
 import type { Random } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -47,6 +48,7 @@ export interface DiscoveryOptions {
   readonly onNote?: (text: string) => void;
   /** A warning for the log, once per text. */
   readonly onWarning?: (text: string) => void;
+  readonly reportFailure?: ReportFailure;
 }
 
 export interface DiscoveryStats {
@@ -181,6 +183,7 @@ export class Discovery implements AsyncDisposable {
         if (isCurrent()) this.#onResponse(records, link);
       },
       onWarning: (text: string): void => this.#warn(text),
+      reportFailure: this.#options.reportFailure,
       onLink: (change: LinkChange): void => {
         if (isCurrent()) this.#onLink(change);
       },
@@ -198,7 +201,7 @@ export class Discovery implements AsyncDisposable {
       return;
     }
     // Changes of the address are reported by `AddressWatch`.
-    if (kind === 'renewed') this.#options.onNote?.(`${name} was made anew: looking for the others again`);
+    if (kind === 'renewed') this.#options.onNote?.(`interface ${name} was recreated: restarting discovery`);
     if (kind !== 'left') this.#begin();
   }
 
@@ -209,7 +212,7 @@ export class Discovery implements AsyncDisposable {
   /** Starts search and announcements, once there is a link with our address. */
   #begin(): void {
     if (this.#links?.isOpen !== true) {
-      this.#warn(`no interface has ${this.#on.address} yet: mDNS waits for it`);
+      this.#warn(`no interface has the address ${this.#on.address} yet: mDNS is waiting for it`);
       return;
     }
     this.#schedule = new Schedule(this.#options.random, performance.now());

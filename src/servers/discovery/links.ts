@@ -1,6 +1,7 @@
 /** The network links for mDNS, from the current list of interfaces. */
 import { readFileSync } from 'node:fs';
-import { BlockList, isIPv6 } from 'node:net';
+import { BlockList } from 'node:net';
+import { isIPv6Address } from '../../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 
 /** The address of a node and its interface. */
@@ -56,7 +57,7 @@ export function keyOfLink({ name, family }: MdnsLink): string {
 /** Links with our address first. Empty while no interface has it. */
 export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Reach): MdnsLink[] {
   // Linux has no IPv6 multicast on loopback: nodes on ::1 use IPv4 there.
-  if (isLoopback(on.address)) return [loopbackLink(isIPv6(on.address) ? '127.0.0.1' : on.address)];
+  if (isLoopback(on.address)) return [loopbackLink(isIPv6Address(on.address) ? '127.0.0.1' : on.address)];
   const usable = Object.entries(machine.interfaces).flatMap(([name, list]) => {
     const entries = (list ?? []).filter(({ internal, address }) => !internal && !machine.unsettled.has(address));
     return entries.length === 0
@@ -76,7 +77,7 @@ export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Re
 
 /** An address of this machine on that interface, with the IP version of `peer`. */
 export function addressTowards(peer: string, name: string, { interfaces }: MachineInterfaces): string | undefined {
-  const family = isIPv6(peer) ? 'IPv6' : 'IPv4';
+  const family = isIPv6Address(peer) ? 'IPv6' : 'IPv4';
   return interfaces[name]?.find((entry) => entry.family === family && !/^fe[89ab]/i.test(entry.address))?.address;
 }
 
@@ -92,7 +93,7 @@ export function unsettledAddresses(table: string): Set<string> {
 }
 
 export function contains(addresses: BlockList, address: string): boolean {
-  return addresses.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+  return addresses.check(address, isIPv6Address(address) ? 'ipv6' : 'ipv4');
 }
 
 function isLoopback(address: string): boolean {

@@ -3,7 +3,7 @@
  * new or recreated ones get a new socket.
  */
 import type { RemoteInfo } from 'node:dgram';
-import { isIPv6 } from 'node:net';
+import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Question, Reply } from './announcement.ts';
 import {
   keyOfLink,
@@ -121,7 +121,7 @@ export class MdnsLinks implements AsyncDisposable {
   }
 
   #isHome({ isOurs, family, name }: MdnsLink): boolean {
-    return isOurs && (name === LOOPBACK || family === (isIPv6(this.#options.on.address) ? 'IPv6' : 'IPv4'));
+    return isOurs && (name === LOOPBACK || family === (isIPv6Address(this.#options.on.address) ? 'IPv6' : 'IPv4'));
   }
 
   #tell(link: MdnsLink, kind: LinkChange['kind']): void {
@@ -133,7 +133,7 @@ export class MdnsLinks implements AsyncDisposable {
     try {
       return linksOf(this.#options.on, machineInterfaces(), this.#options.reach);
     } catch (error) {
-      this.#warn(`the interfaces of this machine cannot be read: ${(error as Error).message}`);
+      this.#warn(`failed to list the network interfaces: ${(error as Error).message}`);
       return [...this.#sockets.values()].map(({ link }) => link);
     }
   }

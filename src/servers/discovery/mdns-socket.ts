@@ -1,4 +1,5 @@
 /** A socket for one link, and the only user of the package multicast-dns. Packets are validated here. */
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { isIP } from 'node:net';
 import makeMdns from 'multicast-dns';
@@ -32,6 +33,8 @@ export interface MdnsListener {
   onQuery(query: HeardQuery): void;
   onResponse(records: readonly DnsRecord[], link: MdnsLink): void;
   onWarning(text: string): void;
+  /** For an error while handling one packet. Default: a warning. */
+  readonly reportFailure?: ReportFailure | undefined;
 }
 
 export interface HeardQuery {
@@ -90,8 +93,10 @@ export class MdnsSocket implements AsyncDisposable {
       ...(isV6 ? { type: 'udp6' } : {}),
       ...(side === 'own' ? { port: 0 } : {}),
     });
-    this.#mdns.on('query', (packet, from) => this.#onQuery(packet, from));
-    this.#mdns.on('response', (packet, from) => this.#onResponse(packet, from));
+    const report: ReportFailure =
+      listener.reportFailure ?? ((error, operation) => listener.onWarning(`${operation} failed: ${String(error)}`));
+    this.#mdns.on('query', contained(report, 'handling an mDNS query', this.#onQuery.bind(this)));
+    this.#mdns.on('response', contained(report, 'handling an mDNS response', this.#onResponse.bind(this)));
     this.#mdns.on('warning', (error: Error & { code?: string }) => this.#onWarning(error));
   }
 
@@ -296,12 +301,16 @@ function isFrom(link: MdnsLink, address: string): boolean {
 }
 
 function nameOf({ name, family, interface: on }: MdnsLink): string {
-  return family === 'IPv6' ? `${name} by IPv6` : `${name} (${on})`;
+  return family === 'IPv6' ? `${name} over IPv6` : `${name} (${on})`;
 }
 
 /** A socket that repairs names in outgoing packets, which the package cannot encode. It takes the labels of each packet from `dotted`. */
 function socketWithWholeLabels(isV6: boolean, dotted: (readonly string[])[]): Socket {
   const socket = createSocket({ type: isV6 ? 'udp6' : 'udp4', reuseAddr: true, ipv6Only: isV6 });
+  const bind = socket.bind.bind(socket);
+  // Without `exclusive`, the workers of `node:cluster` would share one socket, and each packet would reach only one of them.
+  socket.bind = ((port: number, address: string | undefined, onBound: () => void) =>
+    bind({ port, exclusive: true, ...(address !== undefined && { address }) }, onBound)) as never;
   const send = socket.send.bind(socket) as (...parts: unknown[]) => void;
   socket.send = ((packet: Uint8Array | readonly Uint8Array[], ...rest: unknown[]): void => {
     // A list is a packet that was repaired before, and waited until the socket was bound.

@@ -24,10 +24,10 @@ const GOSSIP_PORT = 7946;
 const ENDPOINTS_MAX = 1024;
 /** Messages for error codes of name resolution. */
 const PROBLEMS: Readonly<Record<string, string>> = {
-  ENOTFOUND: 'no such name (ENOTFOUND)',
-  ENODATA: 'the name has no address (ENODATA)',
-  EAI_AGAIN: 'the name server does not answer (EAI_AGAIN)',
-  ECONNREFUSED: 'the name server does not answer (ECONNREFUSED)',
+  ENOTFOUND: 'host not found (ENOTFOUND)',
+  ENODATA: 'the host name has no address (ENODATA)',
+  EAI_AGAIN: 'the DNS server is not responding (EAI_AGAIN)',
+  ECONNREFUSED: 'the DNS server is not responding (ECONNREFUSED)',
 };
 const SRV_NAME = /^_[^.]+\._(?:tcp|udp)\./;
 

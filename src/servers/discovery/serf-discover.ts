@@ -2,6 +2,7 @@
  * Finds and joins Serf agents by mDNS, like their option `-discover=NAME`, and answers their queries. Agents send queries from a port of their own
  * and are answered there; nothing is announced unasked. serf-wire.md 21.
  */
+import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { MdnsInterface } from './links.ts';
@@ -18,6 +19,7 @@ export interface SerfDiscoverOptions extends SerfIdentity {
   /** Whether there is a live member at this address, which need not be joined. */
   readonly isMember: (endpoint: Endpoint) => boolean;
   readonly onWarning: (text: string) => void;
+  readonly reportFailure?: ReportFailure;
 }
 
 /** Agents send one query at their start and then one a minute. More at first, since packets can be lost. */
@@ -49,8 +51,14 @@ export class SerfDiscover implements AsyncDisposable {
 
   /** Rejects with DiscoveryError when mDNS cannot be used. */
   async start(): Promise<void> {
-    const { interface: on, onWarning } = this.#options;
-    const shared = { onQuery: () => undefined, onResponse: () => undefined, onWarning, onLink: () => undefined };
+    const { interface: on, onWarning, reportFailure } = this.#options;
+    const shared = {
+      onQuery: () => undefined,
+      onResponse: () => undefined,
+      onWarning,
+      reportFailure,
+      onLink: () => undefined,
+    };
     const own = 'own interface' as const;
     this.#responder = await MdnsLinks.open({
       on,
@@ -135,7 +143,7 @@ export class SerfDiscover implements AsyncDisposable {
     this.#options
       .join(peers)
       .catch((error: unknown) => {
-        this.#options.onWarning(`found by mDNS, but not joined: ${(error as Error).message}`);
+        this.#options.onWarning(`found a node through mDNS, but failed to join it: ${(error as Error).message}`);
       })
       .finally(() => {
         this.#isJoining = false;

@@ -17,8 +17,13 @@ export interface StrandedNode {
 /** `own`: the address that this node uses. */
 export function strandedText({ nodeId, endpoint, on, reachedFrom }: StrandedNode, own: string): string {
   const advice =
-    reachedFrom === undefined ? 'and no address of this machine does' : `but --interface ${reachedFrom} does`;
-  return `node ${nodeId} of this cluster is heard on ${on}, at ${formatEndpoint(endpoint)}, which ${own} does not reach, ${advice}`;
+    reachedFrom === undefined
+      ? 'and neither can any other address of this machine'
+      : `but --interface ${reachedFrom} can`;
+  return (
+    `node ${nodeId} of this cluster was discovered on ${on} at ` +
+    `${formatEndpoint(endpoint)}, which ${own} cannot reach, ${advice}`
+  );
 }
 
 /** Limit, since anyone can send records. */

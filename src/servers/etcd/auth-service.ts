@@ -8,7 +8,9 @@ import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore } from './store-answers.ts';
 
 const SECURED =
-  'etcdserver: a secured cluster always needs users: whoever has its credential may do everything, as "funkctl whoami" tells';
+  'etcdserver: authentication cannot be disabled in a secured cluster: ' +
+  'its admin credential has full access, as "funkctl whoami" shows';
+const NO_HASHES = 'etcdserver: hashedPassword is not supported: send the password itself in the field password';
 
 const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | 'READWRITE'])[] = [
   ['read', 'READ'],
@@ -18,10 +20,14 @@ const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | '
 
 export function authService(context: ServiceContext): Service {
   const { store, header, logins, identity } = context;
-  const hashOf = (password: string): Promise<string> =>
-    logins.hash(password).catch((error: unknown) => {
+  /** An empty password is stored as no password, with which nobody can log in. */
+  const hashOf = async (password: string, hashedPassword: string): Promise<string> => {
+    if (password === '' && hashedPassword !== '') throw new EtcdError('invalidArgument', NO_HASHES);
+    if (password === '') return '';
+    return await logins.hash(password).catch((error: unknown) => {
       throw asEtcdError(error);
     });
+  };
   const change = async (asked: AuthChange): Promise<{ header: ReturnType<typeof header.at> }> => {
     const { revision } = await askStore(store, { kind: 'changeAuth', change: asked }, 'done');
     return { header: header.at(revision) };
@@ -49,9 +55,9 @@ export function authService(context: ServiceContext): Service {
       return { ...reply, token };
     }),
 
-    ...unary('/etcdserverpb.Auth/UserAdd', async ({ name, password, options }) => {
+    ...unary('/etcdserverpb.Auth/UserAdd', async ({ name, password, hashedPassword, options }) => {
       if (name === '') throw new EtcdError('invalidArgument', AUTH_ERRORS.userEmpty);
-      const passwordHash = options?.noPassword === true ? '' : await hashOf(password);
+      const passwordHash = options?.noPassword === true ? '' : await hashOf(password, hashedPassword);
       return change({ kind: 'addUser', user: name, passwordHash });
     }),
     ...unary('/etcdserverpb.Auth/UserGet', async ({ name }) => {
@@ -65,8 +71,8 @@ export function authService(context: ServiceContext): Service {
       return { ...reply, users: auth.users.map(({ name }) => name) };
     }),
     ...unary('/etcdserverpb.Auth/UserDelete', ({ name }) => change({ kind: 'deleteUser', user: name })),
-    ...unary('/etcdserverpb.Auth/UserChangePassword', async ({ name, password }) =>
-      change({ kind: 'setPassword', user: name, passwordHash: await hashOf(password) }),
+    ...unary('/etcdserverpb.Auth/UserChangePassword', async ({ name, password, hashedPassword }) =>
+      change({ kind: 'setPassword', user: name, passwordHash: await hashOf(password, hashedPassword) }),
     ),
     ...unary('/etcdserverpb.Auth/UserGrantRole', ({ user, role }) => change({ kind: 'grantRole', user, role })),
     ...unary('/etcdserverpb.Auth/UserRevokeRole', ({ name, role }) => change({ kind: 'revokeRole', user: name, role })),

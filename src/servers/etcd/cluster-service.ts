@@ -40,12 +40,12 @@ export function clusterService(context: ServiceContext): Service {
 
     ...leaderMethod('/etcdserverpb.Cluster/MemberAdd', context, async ({ peerURLs, isLearner }) => {
       const wanted = endpointsOf(peerURLs);
-      if (isLearner) refuse('a node that shall not vote is started with --role non-voter, and needs not be added');
+      if (isLearner) refuse('start a non-voting node with --role non-voter; it does not need to be added');
       const view = handle.view();
       const node: NodeId | undefined = nodeAt(view, wanted);
       if (membersOf(view, identity).some((member) => member.node === node)) refuse('Peer URLs already exists');
       if (node === undefined) {
-        const advice = 'start it with --join and the address of a member, and it is added by itself';
+        const advice = 'start it with --join and the address of a member, and it is added automatically';
         return refuse(`no funknode is known at ${peerURLs.join(', ')}: ${advice}`);
       }
       await handle.addNode(node);
@@ -65,7 +65,7 @@ export function clusterService(context: ServiceContext): Service {
     ...unary('/etcdserverpb.Cluster/MemberUpdate', ({ ID, peerURLs }) => {
       const { node, name } = known(ID);
       if (nodeAt(handle.view(), endpointsOf(peerURLs)) !== node)
-        refuse(`a funknode tells its address itself: start ${name} again with another --raft-endpoint`);
+        refuse(`a funknode advertises its own address: restart ${name} with a different --raft-endpoint`);
       return reply();
     }),
 

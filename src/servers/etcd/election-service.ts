@@ -4,7 +4,7 @@ import type { LeaderKey } from '../../gen/etcd-messages.ts';
 import type { KeyValue, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
-import { EtcdError, statusOf } from './etcd-error.ts';
+import { EtcdError, endWithError } from './etcd-error.ts';
 import { isStill, LockQueue, type Place } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 
@@ -35,12 +35,16 @@ export function electionService({ store, header }: ServiceContext): Service {
         const range = kv === undefined ? queue.range : { key: kv.key, rangeEnd: EMPTY_BYTES };
         await queue.untilEvent(call, [range], revision + 1, (event) => {
           if (kv === undefined || event.kind === 'delete') return true;
-          send(event.kv.modRevision, event.kv);
+          try {
+            send(event.kv.modRevision, event.kv);
+          } catch (error) {
+            call.fail(error);
+          }
           return false;
         });
       }
     } catch (error) {
-      call.end(statusOf(error));
+      endWithError(call, error);
     }
   };
 

@@ -12,13 +12,14 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
-import { DEFAULT_LIMITS } from '../grpc/limits.ts';
 import { MessageWriter } from './codec/message-writer.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
 import { createGateway, type Page } from './http/gateway.ts';
 import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
 import { methodsOf } from './services.ts';
+import type { ContainedFailures } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** For calls under way when the node stops. */
 const CLOSE_GRACE_MS = 500;
@@ -33,6 +34,8 @@ export interface EtcdServerOptions {
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
   /** Of a secured node. */
   readonly identity?: TlsIdentity | undefined;
+  readonly failures: ContainedFailures;
+  readonly admit: AdmitConnection;
 }
 
 /** Events after which replies may have another header. */
@@ -53,22 +56,35 @@ export class EtcdServer {
   readonly #unsubscribe: readonly (() => void)[];
   #local: Endpoint;
 
-  private constructor({ handle, store, access, endpoint, metrics, identity }: EtcdServerOptions) {
+  private constructor({ handle, store, access, endpoint, metrics, identity, failures, admit }: EtcdServerOptions) {
     const writer = new MessageWriter();
     const view = handle.view();
     const header = new ReplyHeader(view);
-    const methods = guardedMethods({ handle, store, header, writer, logins: access, identity }, access, methodsOf);
+    const methods = guardedMethods(
+      { handle, store, header, writer, logins: access, identity, leaderClients: new Map() },
+      access,
+      methodsOf,
+    );
     this.#local = endpoint;
-    this.#http = createGateway({ methods, pages: pagesOf(store, metrics), access, identity });
-    this.#grpc = new GrpcServer({ methods, http: this.#http });
+    this.#http = createGateway({
+      methods,
+      pages: pagesOf(store, metrics),
+      access,
+      identity,
+      reportFailure: failures.reporter('etcd_http'),
+    });
+    this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
     this.#secure = new SecureAccept({
       identity,
       // Clients of gRPC offer `h2` alone.
       protocols: ['http/1.1', 'h2'],
       accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
     });
-    this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#secure.take(socket));
-    this.#server.maxConnections = DEFAULT_LIMITS.connections;
+    this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
+      if (admit(socket)) this.#secure.take(socket);
+    });
+    // `listenAt` reports a failure to listen. Any later error is a connection that could not be accepted, such as by EMFILE.
+    this.#server.on('error', () => undefined);
     this.#unsubscribe = [
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {

@@ -9,8 +9,9 @@ import type { Caller, ManagementRight, Need } from '../../model/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../grpc/grpc-call.ts';
 import { STATUS } from '../grpc/status.ts';
 import { decodeMessage } from './codec/message-codec.ts';
-import { statusOf } from './etcd-error.ts';
+import { endWithError } from './etcd-error.ts';
 import { AccessError, GuardedStore } from './guarded-store.ts';
+import { LeaseGrants } from './lease-grants.ts';
 import type { ServiceContext } from './service.ts';
 
 /**
@@ -41,7 +42,7 @@ const DEMANDS: Readonly<Record<keyof Methods, Demand>> = {
   '/etcdserverpb.KV/Put': 'user',
   '/etcdserverpb.KV/DeleteRange': 'user',
   '/etcdserverpb.KV/Txn': 'user',
-  '/etcdserverpb.KV/Compact': 'user',
+  '/etcdserverpb.KV/Compact': 'admin',
   '/etcdserverpb.Watch/Watch': 'user',
   '/etcdserverpb.Lease/LeaseGrant': 'user',
   '/etcdserverpb.Lease/LeaseRevoke': 'user',
@@ -94,10 +95,11 @@ export function guardedMethods(
 ): GrpcMethods {
   const storesOfStreams: WeakMap<GrpcCall, GuardedStore> = new WeakMap();
   const plain = methodsOf({ ...context, storeFor: (call) => storesOfStreams.get(call) });
+  const grants = new LeaseGrants();
   const unchecked = new UncheckedCalls(access);
   let ofCallers: Map<string, GrpcMethods> = new Map();
   const methodsFor = (caller: Caller): GrpcMethods =>
-    methodsOf({ ...context, store: new GuardedStore(context.store, access, caller) });
+    methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
   const keptMethodsFor = (caller: Caller): GrpcMethods => {
     const name = nameOf(caller);
     const methods = ofCallers.get(name) ?? methodsFor(caller);
@@ -113,7 +115,7 @@ export function guardedMethods(
     const caller = isStream ? access.lasting(sent) : sent;
     const go = (): void => {
       if (path === WATCH && access.isEnforced) {
-        storesOfStreams.set(call, new GuardedStore(context.store, access, caller));
+        storesOfStreams.set(call, new GuardedStore(context.store, access, caller, grants));
         return allowed(plain.get(path) as GrpcMethod);
       }
       const methods =
@@ -124,7 +126,7 @@ export function guardedMethods(
     try {
       need = needOf(path as keyof Methods, request, access, caller);
     } catch (error) {
-      return call.end(statusOf(error));
+      return endWithError(call, error);
     }
     if (need === undefined) return go();
     const isChange = need.kind === 'manage';
@@ -132,12 +134,14 @@ export function guardedMethods(
       if (isChange) access.record(caller, path.slice(1), undefined);
       return go();
     }
-    void decide(access, caller, [need]).then((refusal) => {
-      if (call.isOver) return;
-      if (refusal !== undefined || isChange) access.record(caller, path.slice(1), refusal);
-      if (refusal === undefined) go();
-      else call.end(new AccessError(refusal, caller).status);
-    });
+    decide(access, caller, [need])
+      .then((refusal) => {
+        if (call.isOver) return;
+        if (refusal !== undefined || isChange) access.record(caller, path.slice(1), refusal);
+        if (refusal === undefined) go();
+        else call.end(new AccessError(refusal, caller).status);
+      })
+      .catch((error: unknown) => call.fail(error));
   };
 
   return new Map([...plain].map(([path, method]) => [path, guarded(path, method)]));
@@ -206,6 +210,11 @@ class UncheckedCalls {
   }
 }
 
+/** Whether the method can be called without credentials. */
+export function isOpenToAnybody(path: keyof Methods): boolean {
+  return DEMANDS[path] === 'anybody';
+}
+
 /** Undefined: anybody may. */
 function needOf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): Need | undefined {
   const demand = DEMANDS[path];
@@ -216,6 +225,8 @@ function needOf(path: keyof Methods, request: Uint8Array, access: AccessControl,
 
 function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {
   const { user, roles } = access.standingOf(caller);
+  // The request of an unknown caller is not decoded.
+  if (user === undefined) return false;
   if (path === '/etcdserverpb.Auth/UserGet')
     return decodeMessage('etcdserverpb.AuthUserGetRequest', request).name === user;
   return roles.includes(decodeMessage('etcdserverpb.AuthRoleGetRequest', request).role);

@@ -14,6 +14,7 @@ import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { EtcdError } from './etcd-error.ts';
+import { LeaseGrants } from './lease-grants.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
 
 interface Refused {
@@ -24,11 +25,13 @@ export class GuardedStore implements StoreAccess {
   readonly #store: StoreAccess;
   readonly #access: AccessControl;
   readonly #caller: Caller;
+  readonly #grants: LeaseGrants;
 
-  constructor(store: StoreAccess, access: AccessControl, caller: Caller) {
+  constructor(store: StoreAccess, access: AccessControl, caller: Caller, grants: LeaseGrants = new LeaseGrants()) {
     this.#store = store;
     this.#access = access;
     this.#caller = caller;
+    this.#grants = grants;
   }
 
   get revision(): Revision {
@@ -48,8 +51,12 @@ export class GuardedStore implements StoreAccess {
   }
 
   ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
-    if (this.#access.isEnforced) void this.#ask(request).then(answered);
-    else this.#store.ask(request, answered);
+    if (!this.#access.isEnforced) return this.#store.ask(request, answered);
+    const failed = (error: unknown): StoreAnswer => {
+      this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
+      return { kind: 'unknown', reason: 'internal error' };
+    };
+    this.#ask(request).catch(failed).then(answered).catch(failed);
   }
 
   /** Throws an error with etcd's text if the caller may not read these keys. A watch whose right ends is told so, and ends. */
@@ -107,6 +114,10 @@ export class GuardedStore implements StoreAccess {
       if (refused !== undefined) return refused;
     }
     const answer = await this.#pass(request);
+    if (request.kind === 'grantLease' && answer.kind === 'done' && answer.result.kind === 'lease') {
+      const user = this.#userWithoutWrites();
+      if (user !== undefined) this.#grants.add(answer.result.id, user);
+    }
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
       return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
     // A right that was taken away before the read began: this node may have learned of it only by now.
@@ -122,11 +133,28 @@ export class GuardedStore implements StoreAccess {
     return decide(this.#access, this.#caller, needs);
   }
 
-  /** Whoever ends a lease deletes its keys, and whoever ties a key to it lets others delete that. */
+  /** Revoking or renewing a lease, or attaching a key to it, requires write permission for all its keys, as in etcd. */
   async #refusalOfLease(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
+    if (refusalOf(this.#access, this.#caller, ADMIN) === undefined) return undefined;
     const answer = await this.#pass({ kind: 'readLease', id, withKeys: true });
     if (answer.kind !== 'done') return answer;
-    return answer.result.kind === 'lease' ? await this.#refusalOfKeys(answer.result.keys, 'writeKeys') : undefined;
+    const { result } = answer;
+    if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
+    if (result.keys.length > 0) return await this.#refusalOfKeys(result.keys, 'writeKeys');
+    const user = this.#userWithoutWrites();
+    if (user === undefined || this.#grants.use(id, user)) return undefined;
+    // The user may have been given a permission through another node a moment ago.
+    await this.#access.settle(this.#caller);
+    if (this.#userWithoutWrites() === undefined) return undefined;
+    return {
+      refusal: { kind: 'forbidden', reason: `user ${user} may not write any key, and was not granted this lease` },
+    };
+  }
+
+  /** Returns the caller's name if the caller is a user who may not write any key. */
+  #userWithoutWrites(): string | undefined {
+    const { user, rights, permissions } = this.#access.standingOf(this.#caller);
+    return rights.includes('admin') || permissions.some(({ allows }) => allows !== 'read') ? undefined : user;
   }
 
   async #refusalOfKeys(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
@@ -157,8 +185,8 @@ function needsOfRequest(request: StoreRequest): readonly Need[] {
       return request === FRESH_READ ? KNOWN : needsOf(request.operation);
     case 'hash':
     case 'changeAuth':
-      return ADMIN;
     case 'compact':
+      return ADMIN;
     case 'grantLease':
     case 'revokeLease':
     case 'renewLease':
@@ -195,8 +223,8 @@ const METHODS: Readonly<Record<Exclude<StoreRequest['kind'], 'store'>, string>> 
 };
 
 function leasesWritten(request: StoreRequest): readonly LeaseId[] {
-  if (request.kind === 'revokeLease') return [request.id];
-  return request.kind === 'store' ? leasesOf(request.operation) : [];
+  if (request.kind === 'revokeLease' || request.kind === 'renewLease') return [request.id];
+  return request.kind === 'store' ? [...new Set(leasesOf(request.operation))] : [];
 }
 
 function isRead(request: StoreRequest): boolean {

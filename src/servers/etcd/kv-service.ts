@@ -4,15 +4,20 @@ import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
 import type { GrpcCall, GrpcMethod } from '../grpc/grpc-call.ts';
 import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
-import { statusOf } from './etcd-error.ts';
+import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore, errorOfAnswer } from './store-answers.ts';
 
 export function kvService({ store, header, writer }: ServiceContext): Service {
   const answer = (call: GrpcCall, answered: StoreAnswer): void => {
-    if (answered.kind === 'done')
-      call.reply(writeKvReply(writer, header, answered.revision, answered.result as KvResult));
-    else call.end(errorOfAnswer(answered).status);
+    if (call.isOver) return;
+    try {
+      if (answered.kind === 'done')
+        call.reply(writeKvReply(writer, header, answered.revision, answered.result as KvResult));
+      else call.end(errorOfAnswer(answered).status);
+    } catch (error) {
+      call.fail(error);
+    }
   };
   const method = (read: (bytes: Uint8Array) => StoreRequest): GrpcMethod => ({
     kind: 'unary',
@@ -21,7 +26,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
       try {
         request = read(bytes);
       } catch (error) {
-        return call.end(statusOf(error));
+        return endWithError(call, error);
       }
       store.ask(request, (answered) => answer(call, answered));
     },

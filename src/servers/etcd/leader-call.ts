@@ -16,6 +16,9 @@ const ANSWER_MS = 12_000;
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 
+/** Open clients by target, each with the number of its calls in flight. */
+export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
+
 /** Rejects with {@link EtcdError}. */
 export async function askLeader<Path extends keyof Methods>(
   path: Path,
@@ -27,15 +30,27 @@ export async function askLeader<Path extends keyof Methods>(
   if (leader === undefined) throw new EtcdError('unavailable', 'etcdserver: no leader');
   const endpoint = parseEndpoint(members.find(({ name }) => name === leader)?.tags.get(TAG_EP_CLIENT) ?? '');
   if (endpoint === undefined) {
-    const advice = `ask it with "funkctl node", or start it with --client-endpoint`;
+    const advice = 'use "funkctl node", or start the leader with --client-endpoint';
     throw new EtcdError('unavailable', `etcdserver: only the leader ${leader} can do this: ${advice}`);
   }
-  const client = grpcClient(new SecureConnect(context.identity), grpcTarget(endpoint), {});
+  const clients: LeaderClients = context.leaderClients ?? new Map();
+  const target = grpcTarget(endpoint);
+  const shared = clients.get(target) ?? {
+    client: grpcClient(new SecureConnect(context.identity), target, {}),
+    calls: 0,
+  };
+  const { client } = shared;
+  clients.set(target, shared);
+  shared.calls += 1;
   try {
     const sent = Buffer.from(encodeMessage(METHODS[path].request, request as never));
     return decodeMessage(METHODS[path].response, await ask(client, path, sent, headers)) as Response<Path>;
   } finally {
-    client.close();
+    shared.calls -= 1;
+    if (shared.calls === 0) {
+      clients.delete(target);
+      client.close();
+    }
   }
 }
 
@@ -47,7 +62,8 @@ function ask(
 ): Promise<Buffer> {
   const asIs = (bytes: Buffer): Buffer => bytes;
   const metadata = new Metadata();
-  for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+  // gRPC allows only printable ASCII here, HTTP allows more. No valid token has other characters.
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
   const deadline = new Date();
   deadline.setMilliseconds(deadline.getMilliseconds() + ANSWER_MS);
   return new Promise((resolve, reject) => {

@@ -15,7 +15,7 @@ const RELAYS_MAX = 2;
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 
-export type RelayContext = Pick<ServiceContext, 'handle' | 'identity'>;
+export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderClients'>;
 
 /** A method that `answer` carries out on the leader; another node asks the leader. Refusals of the node become errors of etcd. */
 export function leaderMethod<Path extends keyof Methods>(

@@ -1,7 +1,7 @@
 /** etcd's service Lease. */
 import type { GrpcCall } from '../grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
-import { statusOf } from './etcd-error.ts';
+import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore } from './store-answers.ts';
 
@@ -52,13 +52,12 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
     if (under >= RENEWALS_MAX) call.pause();
     const reply = renewed(message, context);
     const before = last;
-    last = Promise.all([reply, before]).then(
-      ([bytes]) => {
+    last = Promise.all([reply, before])
+      .then(([bytes]) => {
         call.send(bytes);
         settle();
-      },
-      (error: unknown) => call.end(statusOf(error)),
-    );
+      })
+      .catch((error: unknown) => endWithError(call, error));
   };
   call.onEnd = () => {
     isInputOver = true;

@@ -15,6 +15,7 @@ import type {
   StoreQuery,
   StoreTransaction,
 } from '../../model/kv.ts';
+import { prefixRange } from '../../model/prefix-range.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import type { GrpcCall } from '../grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
@@ -44,10 +45,7 @@ export class LockQueue {
 
   constructor(store: StoreAccess, name: Uint8Array) {
     this.#store = store;
-    const key = Buffer.concat([name, utf8('/')]);
-    const rangeEnd = Buffer.from(key);
-    rangeEnd[key.length - 1] = '0'.charCodeAt(0);
-    this.range = { key, rangeEnd };
+    this.range = prefixRange(Buffer.concat([name, utf8('/')]));
   }
 
   /** Takes a place for this lease, or finds the one that it has. */
@@ -112,7 +110,7 @@ export class LockQueue {
         else if (outcome.events.some(isEnough)) end();
       };
       const watches = ranges.map((range) => this.#store.watch({ ...range, startRevision, prevKv: false }, onOutcome));
-      const onCancel = (): void => end('the caller waits no longer');
+      const onCancel = (): void => end('the caller stopped waiting');
       if (call.isOver) onCancel();
       else call.onCancel = onCancel;
     });

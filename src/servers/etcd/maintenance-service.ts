@@ -46,9 +46,9 @@ export function maintenanceService(context: ServiceContext): Service {
         (one) => (alarm === 'NONE' || alarm === one.alarm) && (memberID === '0' || memberID === one.memberID),
       );
       if (action === 'ACTIVATE')
-        throw new EtcdError('failedPrecondition', 'etcdserver: an alarm follows from the state of the store');
+        throw new EtcdError('failedPrecondition', 'etcdserver: alarms are derived from the state of the store');
       if (action === 'DEACTIVATE' && present.length > 0) {
-        const advice = 'delete keys, and the alarm ends by itself';
+        const advice = 'delete keys, and the alarm clears automatically';
         throw new EtcdError('failedPrecondition', `etcdserver: the store is still short of space: ${advice}`);
       }
       return { header: header.at(store.revision), alarms: present };
@@ -86,8 +86,8 @@ export function maintenanceService(context: ServiceContext): Service {
     }),
 
     ...unary('/etcdserverpb.Maintenance/Downgrade', () => {
-      const advice = 'install the other version on one node after the other';
-      throw new EtcdError('unimplemented', `etcdserver: a cluster of funknodes needs no preparation: ${advice}`);
+      const advice = 'install the other version on one node at a time';
+      throw new EtcdError('unimplemented', `etcdserver: a funknode cluster needs no preparation: ${advice}`);
     }),
   };
 }

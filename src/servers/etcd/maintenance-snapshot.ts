@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
 import type { GrpcCall } from '../grpc/grpc-call.ts';
 import { encodeMessage } from './codec/message-codec.ts';
-import { EtcdError, statusOf } from './etcd-error.ts';
+import { EtcdError, endWithError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import type { ServiceContext } from './service.ts';
 
@@ -31,9 +31,7 @@ export async function sendSnapshot({ handle, store, header }: ServiceContext, ca
     }
     call.end();
   } catch (error) {
-    const status = statusOf(asEtcdError(error));
-    if (status === undefined) throw error;
-    call.end(status);
+    endWithError(call, asEtcdError(error));
   }
 }
 
@@ -41,7 +39,7 @@ export async function sendSnapshot({ handle, store, header }: ServiceContext, ca
 function writable(call: GrpcCall): Promise<void> {
   if (call.isOver) return Promise.resolve();
   return new Promise((resolve, reject) => {
-    const stalled = (): void => reject(new EtcdError('resourceExhausted', 'the client does not read the snapshot'));
+    const stalled = (): void => reject(new EtcdError('resourceExhausted', 'the client is not reading the snapshot'));
     const timeout = setTimeout(stalled, STALLED_MS_MAX);
     const goOn = (): void => {
       clearTimeout(timeout);

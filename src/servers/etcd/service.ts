@@ -7,8 +7,9 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { GrpcCall, GrpcMethod } from '../grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage, type Given } from './codec/message-codec.ts';
 import type { MessageWriter } from './codec/message-writer.ts';
-import { statusOf } from './etcd-error.ts';
+import { endWithError } from './etcd-error.ts';
 import type { ReplyHeader } from './reply-header.ts';
+import type { LeaderClients } from './leader-call.ts';
 
 /** What a service may use. */
 export interface ServiceContext {
@@ -20,6 +21,8 @@ export interface ServiceContext {
   /** For one reply at a time: `finish` it in the same turn. */
   readonly writer: MessageWriter;
   readonly logins: Logins;
+  /** Shared by the calls that are being relayed to the leader. Without it each opens its own connection. */
+  readonly leaderClients?: LeaderClients;
   /** Of a secured node. */
   readonly identity?: TlsIdentity | undefined;
 }
@@ -47,7 +50,7 @@ export function unary<Path extends keyof Methods>(
       const request = decodeMessage(requestName, bytes) as Request<Path>;
       call.reply(encodeMessage(responseName, (await answer(request, call)) as never));
     } catch (error) {
-      call.end(statusOf(error));
+      endWithError(call, error);
     }
   };
   return { [path]: { kind: 'unary', handle: (call: GrpcCall, bytes: Uint8Array) => void handle(call, bytes) } };

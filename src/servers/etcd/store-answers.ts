@@ -5,7 +5,7 @@ import type { StoreAccess } from '../../handle/store-access.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
-import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import { isResultLimitText, STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import type { STATUS } from '../grpc/status.ts';
 import { EtcdError } from './etcd-error.ts';
 
@@ -66,7 +66,14 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
 /** The error for an answer that is no success. What clients do not know by its text alone has our reason behind it. */
 export function errorOfAnswer(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
   const { reason } = answer;
+  // No client retries this code, and none takes it for a refusal.
+  if (answer.kind === 'unknown' && answer.isCommitted === true)
+    return new EtcdError(
+      'dataLoss',
+      `etcdserver: the write was committed, but its response cannot be returned: ${reason}`,
+    );
   if (answer.kind === 'unknown') return new EtcdError('unavailable', `etcdserver: request timed out: ${reason}`);
+  if (isResultLimitText(reason)) return new EtcdError('invalidArgument', `etcdserver: ${reason}`);
   const [code, text] = REFUSALS[answer.code] ?? [codeOf(reason), reason];
   const isExplained = answer.code === 'OLD_MEMBER' || answer.code === 'NOT_A_MEMBER';
   return new EtcdError(code, isExplained ? `${text}: ${reason}` : text);
@@ -78,17 +85,14 @@ interface Done<Kind extends StoreResult['kind']> {
 }
 
 /** For what is seldom asked. `kind`: of the result that the request has. Rejects with an {@link EtcdError}. */
-export function askStore<Kind extends StoreResult['kind']>(
+export async function askStore<Kind extends StoreResult['kind']>(
   store: StoreAccess,
   request: StoreRequest,
   kind: Kind,
 ): Promise<Done<Kind>> {
-  return new Promise((resolve, reject) => {
-    store.ask(request, (answer) => {
-      if (answer.kind !== 'done') return reject(errorOfAnswer(answer));
-      const { revision, result } = answer;
-      assert(result.kind === kind, 'a request has the kind of result that belongs to it');
-      resolve({ revision, result: result as Extract<StoreResult, { kind: Kind }> });
-    });
-  });
+  const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
+  if (answer.kind !== 'done') throw errorOfAnswer(answer);
+  const { revision, result } = answer;
+  assert(result.kind === kind, 'a request has the kind of result that belongs to it');
+  return { revision, result: result as Extract<StoreResult, { kind: Kind }> };
 }

@@ -10,7 +10,7 @@ import type { GrpcCall } from '../grpc/grpc-call.ts';
 import { type GrpcStatus, STATUS } from '../grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { decodeMessage, encodeMessage, type Given } from './codec/message-codec.ts';
-import { statusOf } from './etcd-error.ts';
+import { endWithError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
@@ -32,7 +32,7 @@ const ZERO: Uint8Array = Uint8Array.of(0);
 const REASONS = {
   emptyRange: 'mvcc: watcher range is empty',
   duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
-  tooMany: `etcdserver: too many watches on one stream: it may have ${WATCHES_MAX}`,
+  tooMany: `etcdserver: too many watches on one stream: the limit is ${WATCHES_MAX}`,
 } as const;
 
 interface OpenWatch extends Addressee {
@@ -92,7 +92,8 @@ export class WatchStream {
     for (const open of this.#watches.values()) {
       if (!open.wantsProgress) continue;
       const revision = this.#revision;
-      if (open.isQuiet && hasReached(open, revision)) this.#reply({ watchId: open.watchId }, revision);
+      if (open.isQuiet && hasReached(open, revision))
+        this.#guard(() => this.#reply({ watchId: open.watchId }, revision));
       open.isQuiet = true;
     }
   }
@@ -108,8 +109,22 @@ export class WatchStream {
       else if (cancelRequest !== undefined) this.#wait(() => this.#cancel(cancelRequest.watchId));
       else if (progressRequest !== undefined) this.#wait(() => this.#answerProgress());
     } catch (error) {
-      this.end(statusOf(error));
+      this.#onError(error);
     }
+  }
+
+  /** Runs a callback of the store or of a timer. An error in it ends this stream only. */
+  #guard(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#onError(error);
+    }
+  }
+
+  #onError(error: unknown): void {
+    this.#close();
+    endWithError(this.#call, error);
   }
 
   #wait(act: () => void, isReady = true): Waiting {
@@ -143,7 +158,7 @@ export class WatchStream {
     this.#context.store.ask(FRESH_READ, (answer) => {
       now = answer.kind === 'done' ? answer.revision : this.#revision;
       waiting.isReady = true;
-      if (!this.#call.isOver) this.#goOn();
+      if (!this.#call.isOver) this.#guard(() => this.#goOn());
     });
   }
 
@@ -156,11 +171,11 @@ export class WatchStream {
       return;
     }
     const watchId = request.watchId === 0 ? this.#freeId() : request.watchId;
-    const without = filters.map((filter): KvEvent['kind'] => (filter === 'NOPUT' ? 'put' : 'delete'));
+    const without = [...new Set(filters)].map((filter): KvEvent['kind'] => (filter === 'NOPUT' ? 'put' : 'delete'));
     let watch: StoreWatch;
     try {
       watch = this.#context.store.watch({ key, rangeEnd, startRevision, prevKv, without }, (outcome) =>
-        this.#onOutcome(open, outcome),
+        this.#guard(() => this.#onOutcome(open, outcome)),
       );
     } catch (error) {
       if (!(error instanceof AccessError)) throw error;
@@ -225,7 +240,7 @@ export class WatchStream {
       if (hasReached(open, revision)) continue;
       // One answer for all who ask meanwhile.
       clearTimeout(this.#progressLook);
-      this.#progressLook = setTimeout(() => this.#answerProgress(), PROGRESS_LOOK_MS).unref();
+      this.#progressLook = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_LOOK_MS).unref();
       return;
     }
     this.#reply({ watchId: NO_WATCH }, revision);

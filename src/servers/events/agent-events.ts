@@ -6,6 +6,7 @@ import type { AgentEvent, AgentEventSource, MemberEventName } from '../../model/
 import type { Member } from '../../model/member.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { Coalescer, type CoalescerTiming } from './coalescer.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 export interface AgentTiming {
   readonly members: CoalescerTiming;
@@ -36,8 +37,10 @@ export class AgentEvents {
   /** The last delivered event of each member: the same event is not repeated. */
   readonly #delivered: Map<string, MemberEventName> = new Map();
   #userBatch: Map<string, UserEvent[]> = new Map();
+  readonly #reportFailure: ReportFailure;
 
-  constructor({ members, users }: AgentTiming) {
+  constructor({ members, users }: AgentTiming, reportFailure: ReportFailure) {
+    this.#reportFailure = reportFailure;
     this.#members = isOn(members) ? new Coalescer(members, () => this.#flushMembers()) : undefined;
     this.#users = isOn(users) ? new Coalescer(users, () => this.#flushUsers()) : undefined;
   }
@@ -80,7 +83,8 @@ export class AgentEvents {
   }
 
   #deliver(event: AgentEvent): void {
-    for (const listener of this.#listeners) listener(event);
+    for (const listener of this.#listeners)
+      contained(this.#reportFailure, `delivering ${event.event}`, listener)(event);
   }
 
   #addMember(event: MemberEventName, member: Member): void {

@@ -1,13 +1,15 @@
 /**
- * Runs the scripts of `--event-handler` as a Serf agent does: one after the other by `/bin/sh -c`, with the event in environment variables and on
+ * Runs the scripts of `--event-handler` as a Serf agent does: one after the other in the system's shell, with the event in environment variables and on
  * stdin. The output of a script is the response to a query. serf-wire.md 19.3.
  */
-import { spawn } from 'node:child_process';
+import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import type { AgentEvent, AgentEventSource } from '../../model/agent-event.ts';
 import type { Member } from '../../model/member.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
 import { type HandlerSpec, isWanted } from './handler-spec.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import { killShell, spawnShell } from '../../io/platform/shell.ts';
 
 /** Only the last bytes of the output are kept. serf: maxBufSize. */
 const OUTPUT_BYTES_MAX = 8 * 1024;
@@ -22,6 +24,7 @@ export interface HandlerScriptsOptions {
   readonly handle: NodeHandle;
   readonly specs: readonly HandlerSpec[];
   readonly logger: Logger;
+  readonly reportFailure: ReportFailure;
   readonly events: AgentEventSource;
 }
 
@@ -60,16 +63,19 @@ export class HandlerScripts {
       this.#waiting.push({ spec, event });
       if (this.#waiting.length > WAITING_MAX) {
         this.#waiting.shift();
-        this.#warn('too many events wait for their handlers: the oldest is dropped');
+        this.#warn('too many events are waiting for their handlers: dropping the oldest');
       }
     }
-    this.#running ??= this.#runAll().finally(() => {
-      this.#running = undefined;
-    });
+    if (this.#waiting.length > 0) this.#running ??= this.#runAll();
   }
 
   async #runAll(): Promise<void> {
-    for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) await this.#run(next);
+    for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
+      const operation = `the handler of ${next.event.event}`;
+      await this.#run(next).catch((error: unknown) => this.#options.reportFailure(error, operation));
+    }
+    // In the same tick as the last look at the queue, so that no event is left waiting.
+    this.#running = undefined;
   }
 
   async #run({ spec, event }: Run): Promise<void> {
@@ -80,13 +86,14 @@ export class HandlerScripts {
     logger.log('debug', 'handlerRun', { script: spec.script, event: event.event, tookMs, output: output.toString() });
     if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: ${tookMs} ms`);
     if (cut > 0)
-      this.#warn(`handler ${spec.script} printed ${cut} bytes more than the ${OUTPUT_BYTES_MAX} that are kept`);
+      this.#warn(`handler ${spec.script} exceeded the output limit of ${OUTPUT_BYTES_MAX} bytes by ${cut} bytes`);
     if (trouble !== undefined) this.#warn(`handler ${spec.script} ${trouble}`);
     else if (event.event === 'query' && output.length > 0) {
       const outcome = await handle
         .gossip({ kind: 'respond', token: event.token, payload: output })
         .catch((error: Error) => ({ kind: 'refused', reason: error.message }) as const);
-      if (outcome.kind === 'refused') this.#warn(`handler ${spec.script} answered a query in vain: ${outcome.reason}`);
+      if (outcome.kind === 'refused')
+        this.#warn(`failed to send the query response of handler ${spec.script}: ${outcome.reason}`);
     }
   }
 
@@ -96,18 +103,18 @@ export class HandlerScripts {
     input: string | Uint8Array,
   ): Promise<{ readonly output: Buffer; readonly cut: number; readonly trouble: string | undefined }> {
     return new Promise((resolve) => {
-      // A process group, so that child processes of the script can be killed with it.
-      const child = spawn('/bin/sh', ['-c', script], { env: { ...process.env, ...env }, detached: true });
+      const notRun = ({ message }: Error): void =>
+        resolve({ output: Buffer.alloc(0), cut: 0, trouble: `could not be run: ${message}` });
+      const child = startShell(script, env, notRun);
+      if (child === undefined) return;
       let wasKilled = false;
       const kill = (): void => {
-        // The shell may have exited while a child keeps its output open: kill the whole group.
-        if (child.pid === undefined) return;
         wasKilled = true;
-        try {
-          process.kill(-child.pid, 'SIGKILL');
-        } catch (error) {
-          if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-        }
+        // The shell may have exited while a child keeps its output open: kill the whole group.
+        const refusal = killShell(child);
+        if (refusal !== undefined) this.#warn(`handler ${script} could not be killed: ${refusal.message}`);
+        // A process that left the group, or that runs as another user, must not block later events.
+        for (const stream of [child.stdout, child.stderr]) stream.destroy();
       };
       const limit = setTimeout(kill, RUN_MS_MAX);
       this.#kill = kill;
@@ -122,17 +129,34 @@ export class HandlerScripts {
       // The script may not read its stdin.
       child.stdin.on('error', () => undefined);
       child.stdin.end(input);
-      child.once('error', (error) => end(`could not be run: ${error.message}`));
       child.once('close', (code, signal) => {
-        if (wasKilled) end(`was ended after ${RUN_MS_MAX / 1_000} s, or as the node stopped`);
-        else if (signal !== null) end(`was ended by ${signal}`);
-        else end(code === 0 ? undefined : `ended with ${code}: ${tail.bytes.toString().trim()}`);
+        if (wasKilled) end(`was killed after ${RUN_MS_MAX / 1_000} s, or because the node stopped`);
+        else if (signal !== null) end(`was terminated by ${signal}`);
+        else end(code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`);
       });
     });
   }
 
   #warn(text: string): void {
     this.#options.logger.log('warn', 'handler', { text });
+  }
+}
+
+type Shell = ChildProcessWithoutNullStreams & { readonly pid: number };
+
+/** Returns undefined and calls `onError` if the system refuses, for example for lack of descriptors or because the environment is too large. */
+function startShell(
+  script: string,
+  env: Readonly<Record<string, string>>,
+  onError: (error: Error) => void,
+): Shell | undefined {
+  try {
+    const child = spawnShell(script, { env: { ...process.env, ...env } });
+    child.on('error', onError);
+    return child.pid === undefined ? undefined : (child as Shell);
+  } catch (error) {
+    onError(error as Error);
+    return undefined;
   }
 }
 
@@ -165,7 +189,8 @@ function environmentOf(event: AgentEvent, handle: NodeHandle): Record<string, st
     env['SERF_QUERY_NAME'] = event.name;
     env['SERF_QUERY_LTIME'] = String(event.lamportTime);
   }
-  return env;
+  // Any member can put a NUL into the name of an event, and an environment variable cannot hold one.
+  return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, value.replaceAll('\0', '\\0')]));
 }
 
 function inputOf(event: AgentEvent): string | Uint8Array {

@@ -13,7 +13,7 @@ export interface HandlerSpec {
   /** As given in the option. */
   readonly text: string;
   readonly filters: readonly HandlerFilter[];
-  /** For `/bin/sh -c`. */
+  /** For `/bin/sh -c`, or `cmd.exe` on Windows. */
   readonly script: string;
 }
 

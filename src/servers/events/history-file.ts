@@ -48,7 +48,11 @@ export class HistoryFile implements History {
       for (const [kind, count] of this.#inMinute) {
         const left = count - RECORDS_PER_MINUTE;
         if (left > 0)
-          this.#add({ at, kind, text: `${left} more events of this kind came in that minute, and are not kept` });
+          this.#add({
+            at,
+            kind,
+            text: `${left} more events of this kind occurred in that minute and were not recorded`,
+          });
       }
       this.#inMinute.clear();
       this.#minute = minute;
@@ -89,7 +93,7 @@ export class HistoryFile implements History {
         this.#failure = '';
       } catch (error) {
         this.#records = [...batch, ...this.#records].slice(-IN_MEMORY_MAX);
-        const text = `the history of events cannot be written: ${String(error)}`;
+        const text = `failed to write the event history: ${String(error)}`;
         if (text !== this.#failure) this.#options.onFailure(text);
         this.#failure = text;
         break;

@@ -57,32 +57,37 @@ function conditionIn(handle: Pick<NodeHandle, 'view'>, silent: ReadonlySet<strin
 function noteOf(event: NodeEvent): Note | undefined {
   switch (event.kind) {
     case 'memberJoined':
-      return { kind: 'member', what: 'joined', node: event.member.name, text: `${event.member.name} is here` };
+      return { kind: 'member', what: 'joined', node: event.member.name, text: `${event.member.name} joined` };
     case 'memberLeft':
-      return { kind: 'member', what: 'left', node: event.member.name, text: `${event.member.name} has left in order` };
+      return { kind: 'member', what: 'left', node: event.member.name, text: `${event.member.name} left gracefully` };
     case 'memberFailed':
-      return { kind: 'member', what: 'failed', node: event.member.name, text: `${event.member.name} does not answer` };
+      return {
+        kind: 'member',
+        what: 'failed',
+        node: event.member.name,
+        text: `${event.member.name} is not responding`,
+      };
     case 'leaderChanged': {
       const { leader: node, term } = event;
-      return { kind: 'leader', what: 'elected', node, text: `${node} leads, in term ${term}` };
+      return { kind: 'leader', what: 'elected', node, text: `${node} became the leader in term ${term}` };
     }
     case 'leaderLost':
-      return { kind: 'leader', what: 'lost', node: event.leader, text: `${event.leader} does not lead any more` };
+      return { kind: 'leader', what: 'lost', node: event.leader, text: `${event.leader} is no longer the leader` };
     case 'configurationChanged': {
       const { voters, learners } = event;
-      const more = learners.length === 0 ? '' : `; about to vote, or to follow: ${learners.join(', ')}`;
+      const more = learners.length === 0 ? '' : `; learners: ${learners.join(', ')}`;
       return { kind: 'voters', text: `voters are ${voters.join(', ') || 'nobody'}${more}` };
     }
     case 'clusterFounded':
-      return { kind: 'node', what: 'started', text: `this node has created the cluster ${event.clusterId}` };
+      return { kind: 'node', what: 'started', text: `this node created cluster ${event.clusterId}` };
     case 'clusterJoined':
-      return { kind: 'node', what: 'started', text: `this node has joined the cluster ${event.clusterId}` };
+      return { kind: 'node', what: 'started', text: `this node joined cluster ${event.clusterId}` };
     case 'clusterConflict':
-      return { kind: 'warning', node: event.node, text: event.advice ?? `${event.node} is of another cluster` };
+      return { kind: 'warning', node: event.node, text: event.advice ?? `${event.node} belongs to another cluster` };
     case 'leaseGained':
-      return { kind: 'node', what: event.kind, text: 'this node may serve shards' };
+      return { kind: 'node', what: event.kind, text: 'this node acquired its lease and can serve shards' };
     case 'leaseLost':
-      return { kind: 'node', what: event.kind, text: 'this node has lost its lease, and serves no shards' };
+      return { kind: 'node', what: event.kind, text: 'this node lost its lease and serves no shards' };
     case 'restartPermitChanged': {
       const { permit } = event;
       if (permit === undefined) return { kind: 'command', what: 'done', text: 'the restart permit has ended' };
@@ -90,7 +95,11 @@ function noteOf(event: NodeEvent): Note | undefined {
       return { kind: 'command', what: 'done', node: permit.node, text };
     }
     case 'keysChanged':
-      return { kind: 'command', what: 'done', text: `${event.operation} of a gossip key: the node has ${event.keys}` };
+      return {
+        kind: 'command',
+        what: 'done',
+        text: `gossip key ${event.operation}: the key count is now ${event.keys}`,
+      };
     case 'storageRoomChanged':
       return { kind: 'node', what: 'disk', text: ROOM_TEXTS[event.room] };
     case 'ailmentChanged':
@@ -105,22 +114,22 @@ function noteOf(event: NodeEvent): Note | undefined {
 }
 
 const ROOM_TEXTS = {
-  enough: 'the disk of this node has enough free space again',
-  low: 'the disk of this node is nearly full',
-  full: 'the disk of this node is full: it takes no writes',
+  enough: "this node's disk has enough free space again",
+  low: "this node's disk is nearly full",
+  full: "this node's disk is full: it accepts no writes",
 } as const;
 
 const HEALTH_TEXTS = {
   none: 'this node is healthy again',
-  disk: 'writes to the disk of this node hang',
-  loop: 'the event loop of this node is late: the machine is overloaded',
+  disk: "writes to this node's disk are stalling",
+  loop: "this node's event loop is lagging: the machine is overloaded",
 } as const;
 
 /** What has moved, and why: by who is gone from the map and who is new in it. */
 function mapNote(before: ShardMap | undefined, after: ShardMap, conditionOf: ConditionOf): Note {
   const shards = after.shardCount;
   if (before === undefined) {
-    const text = `the first map that this node knows: ${shards} shards on ${after.owners.length} nodes`;
+    const text = `first shard map seen by this node: ${shards} shards on ${after.owners.length} nodes`;
     return { kind: 'map', what: 'first', text };
   }
   const moved = movedBetween(before, after);
@@ -136,13 +145,13 @@ function mapNote(before: ShardMap | undefined, after: ShardMap, conditionOf: Con
     what,
     ...who,
     moved,
-    text: resize ?? `${moved} of ${shards} shards have another owner: ${text}`,
+    text: resize ?? `${moved} of ${shards} shards changed owner: ${text}`,
   };
 }
 
 function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap): string | undefined {
   if (nextShardCount === before.nextShardCount) return undefined;
-  if (nextShardCount !== undefined) return `the number of shards changes from ${shardCount} to ${nextShardCount}`;
+  if (nextShardCount !== undefined) return `the number of shards is changing from ${shardCount} to ${nextShardCount}`;
   return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
 }
 
@@ -158,14 +167,18 @@ function causeOf(
   const causes = [
     { what: 'death', nodes: lost('dead'), text: 'failed' },
     { what: 'left', nodes: lost('left'), text: 'left' },
-    { what: 'drain', nodes: lost('hung'), text: 'has an application that fails its check' },
-    { what: 'drain', nodes: lost('alive'), text: 'stops, was drained or excluded, or was late for its lease' },
-    { what: 'lease', nodes: lost('unsure'), text: 'failed or stops, or was drained or excluded' },
+    { what: 'drain', nodes: lost('hung'), text: 'has an application that is failing its health check' },
+    {
+      what: 'drain',
+      nodes: lost('alive'),
+      text: 'is stopping, was drained or excluded, or renewed its lease too late',
+    },
+    { what: 'lease', nodes: lost('unsure'), text: 'failed, is stopping, or was drained or excluded' },
     { what: 'joined', nodes: joined, text: 'new' },
     { what: 'joined', nodes: restarted, text: 'restarted' },
   ].filter(({ nodes }) => nodes.length > 0);
   const [first] = causes;
-  if (first === undefined) return { what: 'balance', text: 'a fairer spread, or other settings' };
+  if (first === undefined) return { what: 'balance', text: 'rebalancing, or changed settings' };
   const text = causes.map((cause) => `${namesOf(cause.nodes)} ${cause.text}`).join('; ');
   return { what: first.what, text, node: first.nodes[0] };
 }

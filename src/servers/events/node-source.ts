@@ -3,19 +3,25 @@ import { Listeners } from '../../base/listeners.ts';
 import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
+import { timersOf } from '../../handle/timers-of.ts';
+import type { Timer, Timers } from '../../model/ports/timers.ts';
 
 export class NodeSource implements ClusterSource {
   readonly #handle: NodeHandle;
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
   #picture: ClusterPicture | undefined;
-  #soon: NodeJS.Immediate | undefined;
+  #soon: Timer | undefined;
   #hasStopped = false;
 
   /** Subscribes to the node until `close`. */
   constructor(handle: NodeHandle) {
     this.#handle = handle;
     this.#unsubscribe = handle.subscribe((event) => this.#onEvent(event));
+  }
+
+  get timers(): Timers {
+    return timersOf(this.#handle);
   }
 
   /** Whether the node has stopped. */
@@ -35,7 +41,7 @@ export class NodeSource implements ClusterSource {
 
   close(): void {
     this.#unsubscribe();
-    clearImmediate(this.#soon);
+    this.#soon?.cancel();
     this.#listeners.clear();
   }
 
@@ -49,7 +55,7 @@ export class NodeSource implements ClusterSource {
     if (!changesPicture(event)) return;
     this.#picture = undefined;
     // One notification for all events of a turn.
-    this.#soon ??= setImmediate(() => {
+    this.#soon ??= this.timers.soon(() => {
       this.#soon = undefined;
       this.#listeners.call();
     });

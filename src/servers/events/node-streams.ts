@@ -13,6 +13,7 @@ import type { MemberView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { type IncomingQuery, incomingQuery } from './incoming-query.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
+import { timersOf } from '../../handle/timers-of.ts';
 
 /** Hot streams that never fail and complete when the node has stopped. Catch exceptions inside subscribers: rxjs rethrows them as uncaught. */
 export interface NodeStreams {
@@ -123,7 +124,7 @@ class StreamFeed {
     }
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#deliver());
+    timersOf(this.#handle).soon(() => this.#deliver());
   }
 
   #deliver(): void {

@@ -5,6 +5,8 @@
 import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
 import { type EndpointChange, EndpointTable, endpointsNow } from '../../model/endpoint-table.ts';
+import type { Timer } from '../../model/ports/timers.ts';
+import { timersOf } from '../../handle/timers-of.ts';
 
 /** A source that can end; iterators over it end then, too. */
 export interface EndingSource extends ClusterSource {
@@ -12,12 +14,12 @@ export interface EndingSource extends ClusterSource {
 }
 
 export interface FollowOptions {
-  /** When it is aborted, the iterator throws its reason. */
+  /** Ends the iteration, which then throws the reason of the signal. */
   readonly signal?: AbortSignal;
 }
 
 export interface EndpointFollowOptions extends FollowOptions {
-  /** Only endpoints of this name, with or without `ep.`. Default: all. */
+  /** Reports only endpoints with this name, with or without `ep.`. Default: all endpoints. */
   readonly name?: string;
 }
 
@@ -109,7 +111,7 @@ export function observeEndpoints(
 ): () => void {
   const table = new EndpointTable([]);
   let hasEnded = false;
-  let soon: NodeJS.Immediate | undefined;
+  let soon: Timer | undefined;
   const look = (): void => {
     soon = undefined;
     const picture = source.picture();
@@ -120,13 +122,13 @@ export function observeEndpoints(
     }
   };
   const lookSoon = (): void => {
-    soon ??= setImmediate(look);
+    soon ??= timersOf(source).soon(look);
   };
   const unsubscribe = source.subscribe(lookSoon);
   lookSoon();
   return () => {
     hasEnded = true;
-    clearImmediate(soon);
+    soon?.cancel();
     unsubscribe();
   };
 }

@@ -8,8 +8,16 @@ import type { Metadata } from './metadata.ts';
 import type { Incoming, ReceiveWindows } from './receive-windows.ts';
 import type { RequestHead } from './request-head.ts';
 import type { Outgoing, Sender } from './sender.ts';
-import { type GrpcStatus, OK, STATUS } from './status.ts';
+import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from './status.ts';
 import type { Unsent } from './unsent.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+
+/** Replies up to this size are sent even to a client that is behind. The limit of calls bounds their sum. */
+const SMALL_REPLY_BYTES = 4_096;
+const REPLY_DROPPED: GrpcStatus = {
+  code: STATUS.resourceExhausted,
+  message: 'the client is not reading its responses: the request was executed, but its response was dropped',
+};
 
 /** What a call needs of its connection. */
 export interface CallHost {
@@ -17,6 +25,7 @@ export interface CallHost {
   readonly peer: Peer;
   readonly sender: Sender;
   readonly windows: ReceiveWindows;
+  readonly reportFailure: ReportFailure;
   /** Both directions are done, or the client must stop sending: the call is forgotten. */
   closeCall(call: Call): void;
   /** Ends the stream with an error of HTTP/2. */
@@ -80,9 +89,10 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   /** After the headers; `isEnd` when nothing follows them. */
   start(isEnd: boolean): void {
-    if (this.#method.kind === 'stream') {
+    const method = this.#method;
+    if (method.kind === 'stream') {
       this.#isStarted = true;
-      this.#method.open(this);
+      this.#run(() => method.open(this));
     }
     if (isEnd) this.receiveEnd();
   }
@@ -125,7 +135,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (this.isOver) return false;
     const { sender, limits } = this.#host;
     if (sender.unsentBytes > limits.unreadBytes) {
-      this.cancel({ code: STATUS.resourceExhausted, message: 'the client does not read its replies' });
+      this.cancel({ code: STATUS.resourceExhausted, message: 'the client is not reading its responses' });
       return false;
     }
     sender.send(this, message, front);
@@ -136,8 +146,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   reply(message: Uint8Array): void {
     const { sender, limits } = this.#host;
     if (this.isOver) return;
-    if (sender.unsentBytes > limits.unreadBytes) {
-      this.end({ code: STATUS.resourceExhausted, message: 'the client does not read its replies' });
+    if (sender.unsentBytes > limits.unreadBytes && message.length > SMALL_REPLY_BYTES) {
+      this.end(REPLY_DROPPED);
       return;
     }
     this.isOver = true;
@@ -150,12 +160,17 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#host.sender.end(this, status);
   }
 
+  fail(error: unknown): void {
+    this.#host.reportFailure(error, this.path);
+    this.#run(() => this.cancel(INTERNAL_ERROR));
+  }
+
   /** Ends the call from outside its method; without a status, the client is not told. */
   cancel(status?: GrpcStatus): void {
     if (this.isOver) return;
     if (status === undefined) this.isOver = true;
     else this.end(status);
-    if (this.#isStarted) this.onCancel?.();
+    if (this.#isStarted) this.#run(() => this.onCancel?.());
   }
 
   /** Acts on what is late. */
@@ -171,7 +186,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
       if (this.unsent !== undefined) this.#host.resetCall(this, ERROR.cancel);
       else this.cancel({ code: STATUS.deadlineExceeded, message: 'context deadline exceeded' });
     } else if (this.#isAwaitingInput && now - this.#receivedAt >= limits.bodyMs) {
-      this.cancel({ code: STATUS.deadlineExceeded, message: 'the rest of the request did not come' });
+      this.cancel({ code: STATUS.deadlineExceeded, message: 'the rest of the request did not arrive' });
     }
   }
 
@@ -182,7 +197,16 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   onDrained(): void {
     if (!this.#isFull) return;
     this.#isFull = false;
-    this.onWritable?.();
+    this.#run(() => this.onWritable?.());
+  }
+
+  /** Runs code of the method. An error in it must not reach the connection, which other calls share. */
+  #run(handler: () => void): void {
+    try {
+      handler();
+    } catch (error) {
+      this.fail(error);
+    }
   }
 
   /** A message has begun, or a unary request has not come. */
@@ -200,7 +224,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   #start(request: Uint8Array): void {
     this.#isStarted = true;
-    if (this.#method.kind === 'unary') this.#method.handle(this, request);
+    const method = this.#method;
+    if (method.kind === 'unary') this.#run(() => method.handle(this, request));
   }
 
   #deliver(): void {
@@ -208,7 +233,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     while (reader !== undefined && !this.#isPaused && !this.isOver) {
       const message = reader.next();
       if (message === undefined) break;
-      if (this.#method.kind === 'stream') this.onMessage?.(message);
+      if (this.#method.kind === 'stream') this.#run(() => this.onMessage?.(message));
       else if (this.#request === undefined) this.#request = message;
       else return this.#refuse('more than one message for a unary method');
     }
@@ -217,7 +242,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     reader?.keep();
     if (this.#isPaused) return;
     if (!this.isInputOver) this.#host.windows.refill(this, reader?.missing ?? 0);
-    else if ((reader?.unread ?? 0) > 0) this.#refuse('the last message is cut off');
+    else if ((reader?.unread ?? 0) > 0) this.#refuse('the last message is truncated');
     else this.#finishInput();
   }
 
@@ -225,7 +250,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#host.windows.release(this);
     if (this.#isEndTold) return;
     this.#isEndTold = true;
-    if (this.#method.kind === 'stream') this.onEnd?.();
+    if (this.#method.kind === 'stream') this.#run(() => this.onEnd?.());
     else if (this.#request === undefined) this.#refuse('no message for a unary method');
     else this.#start(this.#request);
   }

@@ -27,6 +27,7 @@ import type { RequestHead } from './request-head.ts';
 import { RequestHeads } from './request-heads.ts';
 import { Sender } from './sender.ts';
 import { type GrpcStatus, STATUS } from './status.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 export interface ConnectionOptions {
   readonly methods: GrpcMethods;
@@ -36,6 +37,7 @@ export interface ConnectionOptions {
   readonly onOutput: () => void;
   /** The client broke the protocol or a limit. */
   readonly onFault?: (() => void) | undefined;
+  readonly reportFailure: ReportFailure;
   readonly now: number;
 }
 
@@ -60,6 +62,7 @@ export class Connection implements CallHost, FrameSink {
   readonly peer: Peer;
   readonly sender: Sender;
   readonly windows: ReceiveWindows;
+  readonly reportFailure: ReportFailure;
   /** Nothing more is read or done: the socket ends when the output is written. */
   isClosed = false;
   /** When {@link tick} is wanted next, or earlier. */
@@ -82,7 +85,8 @@ export class Connection implements CallHost, FrameSink {
   /** When the first of two GOAWAY frames was sent; Infinity after the second. */
   #leavingSince: number | undefined = undefined;
 
-  constructor({ methods, limits, peer, onOutput, onFault, now }: ConnectionOptions) {
+  constructor({ methods, limits, peer, onOutput, onFault, reportFailure, now }: ConnectionOptions) {
+    this.reportFailure = reportFailure;
     this.limits = limits;
     this.peer = peer;
     this.#methods = methods;
@@ -125,7 +129,7 @@ export class Connection implements CallHost, FrameSink {
       const { headersMs, idleMs } = this.limits;
       const since = this.#hasSettings ? this.#block?.since : this.#openedAt;
       if (since !== undefined && now - since >= headersMs)
-        throw new Http2Fault(ERROR.enhanceYourCalm, 'headers did not come in time');
+        throw new Http2Fault(ERROR.enhanceYourCalm, 'headers did not arrive in time');
       for (const call of this.#calls.values()) {
         call.tick(now);
         if (!call.isOver) this.nextTick = Math.min(this.nextTick, call.deadline);
@@ -183,13 +187,13 @@ export class Connection implements CallHost, FrameSink {
       case FRAME.ping:
         return this.#onPing(flags, id, bytes.subarray(from, to));
       case FRAME.pushPromise:
-        throw broken('a client cannot push');
+        throw broken('a client must not send PUSH_PROMISE');
       case FRAME.goaway:
-        if (id !== 0) throw broken('GOAWAY for a stream');
+        if (id !== 0) throw broken('GOAWAY with a nonzero stream id');
         return;
       case FRAME.priority:
-        if (id === 0) throw broken('PRIORITY for the connection');
-        if (to - from !== 5) throw new Http2Fault(ERROR.frameSize, 'PRIORITY of a wrong size');
+        if (id === 0) throw broken('PRIORITY with stream id 0');
+        if (to - from !== 5) throw new Http2Fault(ERROR.frameSize, 'invalid PRIORITY frame size');
         return this.#countEmpty(1);
       default:
         return this.#countEmpty(1);
@@ -230,16 +234,16 @@ export class Connection implements CallHost, FrameSink {
   #readPreface(bytes: Buffer): Buffer {
     const from = PREFACE.length - this.#prefaceLeft;
     const size = Math.min(bytes.length, this.#prefaceLeft);
-    if (PREFACE.compare(bytes, 0, size, from, from + size) !== 0) throw broken('no preface of HTTP/2');
+    if (PREFACE.compare(bytes, 0, size, from, from + size) !== 0) throw broken('missing HTTP/2 preface');
     this.#prefaceLeft -= size;
     return bytes.subarray(size);
   }
 
   #onHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
-    if (id % 2 === 0) throw broken('a client opens odd streams');
+    if (id % 2 === 0) throw broken('client stream ids must be odd');
     let [from, to] = unpadded(flags, bytes, start, end);
     if ((flags & FLAG.priority) !== 0) from += 5;
-    if (from > to) throw broken('HEADERS are too short');
+    if (from > to) throw broken('HEADERS frame is too short');
     const isEnd = (flags & FLAG.endStream) !== 0;
     if ((flags & FLAG.endHeaders) !== 0) this.#onBlock(id, isEnd, bytes, from, to);
     else this.#block = { id, isEnd, since: this.sender.now, block: Buffer.from(bytes.subarray(from, to)) };
@@ -247,7 +251,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onContinuation(flags: number, more: Buffer): void {
     const open = this.#block;
-    if (open === undefined) throw broken('CONTINUATION of nothing');
+    if (open === undefined) throw broken('unexpected CONTINUATION frame');
     this.#countEmpty(1);
     open.block = Buffer.concat([open.block, more]);
     if (open.block.length > this.limits.headerBytes)
@@ -312,7 +316,7 @@ export class Connection implements CallHost, FrameSink {
   }
 
   #onReset(id: number, size: number): void {
-    if (size !== 4) throw new Http2Fault(ERROR.frameSize, 'RST_STREAM of a wrong size');
+    if (size !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid RST_STREAM frame size');
     if (id === 0 || id > this.#lastId) throw broken('RST_STREAM for a stream that is not open');
     const call = this.#calls.get(id);
     if (call === undefined) return this.#countEmpty(1);
@@ -322,12 +326,12 @@ export class Connection implements CallHost, FrameSink {
   }
 
   #onWindowUpdate(id: number, bytes: Buffer, from: number, to: number): void {
-    if (to - from !== 4) throw new Http2Fault(ERROR.frameSize, 'WINDOW_UPDATE of a wrong size');
+    if (to - from !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid WINDOW_UPDATE frame size');
     if (id > this.#lastId) throw broken('WINDOW_UPDATE for a stream that is not open');
     const more = bytes.readUInt32BE(from) & WINDOW_MAX;
     const call = this.#calls.get(id);
     if (id === 0) {
-      if (more === 0) throw broken('WINDOW_UPDATE of nothing');
+      if (more === 0) throw broken('WINDOW_UPDATE with an increment of 0');
       this.sender.openWindow(more);
     } else if (call !== undefined) {
       if (more === 0) this.resetCall(call, ERROR.protocol);
@@ -337,9 +341,9 @@ export class Connection implements CallHost, FrameSink {
 
   #onSettings(flags: number, id: number, bytes: Buffer, from: number, to: number): void {
     const isAck = (flags & FLAG.ack) !== 0;
-    if (id !== 0) throw broken('SETTINGS for a stream');
+    if (id !== 0) throw broken('SETTINGS with a nonzero stream id');
     if ((to - from) % 6 !== 0 || (isAck && to > from))
-      throw new Http2Fault(ERROR.frameSize, 'SETTINGS of a wrong size');
+      throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
     this.#hasSettings = true;
     if (isAck) return;
     this.#countEmpty(1);
@@ -358,8 +362,8 @@ export class Connection implements CallHost, FrameSink {
   }
 
   #onPing(flags: number, id: number, payload: Buffer): void {
-    if (id !== 0) throw broken('PING for a stream');
-    if (payload.length !== PING_BYTES) throw new Http2Fault(ERROR.frameSize, 'PING of a wrong size');
+    if (id !== 0) throw broken('PING with a nonzero stream id');
+    if (payload.length !== PING_BYTES) throw new Http2Fault(ERROR.frameSize, 'invalid PING frame size');
     if ((flags & FLAG.ack) === 0) {
       if (!this.sender.hasSent) this.#countEmpty(1);
       this.sender.hasSent = false;
@@ -376,7 +380,7 @@ export class Connection implements CallHost, FrameSink {
 
   #countEmpty(count: number): void {
     if (!this.#emptyFrames.take(count, this.sender.now))
-      throw new Http2Fault(ERROR.enhanceYourCalm, 'too many frames that carry nothing');
+      throw new Http2Fault(ERROR.enhanceYourCalm, 'too many empty frames');
   }
 
   #countReset(): void {

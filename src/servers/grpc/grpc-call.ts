@@ -39,12 +39,14 @@ export interface GrpcCall {
   reply(message: Uint8Array): void;
   /** Ends the call after all that was sent; without a status, well. */
   end(status?: GrpcStatus): void;
+  /** Reports an unexpected error, ends the call with INTERNAL, and calls `onCancel`. Never throws. */
+  fail(error: unknown): void;
 }
 
 /**
  * A unary method is called when its request is complete: exactly one message, and the end of the client's stream. It may send several messages.
  * A stream method is called with the first headers, and sets the handlers of the call before it returns.
- * An error that a method throws is not caught here: it is for broken invariants, which end the process.
+ * An error that a method or a handler of its call throws fails that call only. The method passes errors of its own callbacks and promises to `fail`.
  */
 export type GrpcMethod =
   | { readonly kind: 'unary'; readonly handle: (call: GrpcCall, request: Uint8Array) => void }

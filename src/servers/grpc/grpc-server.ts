@@ -3,7 +3,7 @@
  * the processor time for a call.
  * Connections that begin with HTTP/1.1 go to a server of `node:http`.
  *
- *     const grpc = new GrpcServer({ methods: new Map([['/pkg.Echo/Say', { kind: 'unary', handle: (call, text) => call.reply(text) }]]) });
+ *     const grpc = new GrpcServer({ methods: new Map([['/pkg.Echo/Say', { kind: 'unary', handle: (call, text) => call.reply(text) }]]), reportFailure });
  *     createServer({ noDelay: true, keepAlive: true }, (socket) => grpc.accept(socket)).listen(2379);
  *
  * `tls.createServer` works alike. It needs `ALPNProtocols: ['http/1.1', 'h2']`: clients of gRPC offer `h2` only, and others get HTTP/1.1.
@@ -16,6 +16,7 @@ import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
 import { Transport, type TransportHost } from './transport.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 export interface GrpcServerOptions {
   readonly methods: GrpcMethods;
@@ -24,6 +25,8 @@ export interface GrpcServerOptions {
   readonly limits?: Partial<GrpcLimits>;
   /** A connection ends because its client broke the protocol or a limit. */
   readonly onFault?: () => void;
+  /** Receives unexpected errors, each of which has ended one call or connection. */
+  readonly reportFailure: ReportFailure;
 }
 
 const UNKNOWN_PEER: Peer = { address: '', identity: undefined };
@@ -34,6 +37,7 @@ export class GrpcServer implements TransportHost {
   readonly methods: GrpcMethods;
   readonly limits: GrpcLimits;
   readonly onFault: (() => void) | undefined;
+  readonly reportFailure: ReportFailure;
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
   /** One for each connection that has not shown its protocol: closes it. */
@@ -45,7 +49,8 @@ export class GrpcServer implements TransportHost {
   #onEmpty: (() => void) | undefined;
   #isClosing = false;
 
-  constructor({ methods, http, limits, onFault }: GrpcServerOptions) {
+  constructor({ methods, http, limits, onFault, reportFailure }: GrpcServerOptions) {
+    this.reportFailure = reportFailure;
     this.onFault = onFault;
     this.methods = methods;
     this.limits = { ...DEFAULT_LIMITS, ...limits };
@@ -65,18 +70,20 @@ export class GrpcServer implements TransportHost {
       socket.destroy();
       return;
     }
-    const close = readFirstBytes(socket, this.limits.headersMs, {
-      onHttp2: (bytes) => {
+    const guarded = <Args extends readonly unknown[]>(act: (...args: Args) => void): ((...args: Args) => void) =>
+      contained(this.reportFailure, 'accepting a connection', act, () => socket.destroy());
+    const close: () => void = readFirstBytes(socket, this.limits.headersMs, {
+      onHttp2: guarded((bytes: Buffer) => {
         this.#undecided.delete(close);
         const transport = new Transport(this, socket, peer);
         this.#transports.add(transport);
         transport.receive(bytes);
-      },
-      onOther: () => {
+      }),
+      onOther: guarded(() => {
         this.#undecided.delete(close);
         if (this.#http === undefined) socket.destroy();
         else this.#http.emit('connection', socket);
-      },
+      }),
     });
     this.#undecided.add(close);
     socket.once('close', () => this.#undecided.delete(close));

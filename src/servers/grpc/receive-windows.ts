@@ -30,7 +30,7 @@ export class ReceiveWindows {
   /** Counts a DATA frame, padding included. */
   receive(bytes: number): void {
     this.#window -= bytes;
-    if (this.#window < 0) throw new Http2Fault(ERROR.flowControl, 'more than the window of the connection');
+    if (this.#window < 0) throw new Http2Fault(ERROR.flowControl, 'connection flow-control window exceeded');
     if (this.#window < CONNECTION_WINDOW / 2) this.openConnection();
   }
 

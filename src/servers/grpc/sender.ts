@@ -108,7 +108,8 @@ export class Sender {
   /** The client takes more bytes, of the whole connection. */
   openWindow(bytes: number): void {
     this.#window += bytes;
-    if (this.#window > WINDOW_MAX) throw new Http2Fault(ERROR.flowControl, 'the window of the connection is too large');
+    if (this.#window > WINDOW_MAX)
+      throw new Http2Fault(ERROR.flowControl, "the connection's flow-control window is too large");
     this.pump();
   }
 
@@ -126,7 +127,7 @@ export class Sender {
     this.#callWindow = bytes;
     for (const to of open)
       if (!this.openCallWindow(to, more))
-        throw new Http2Fault(ERROR.flowControl, 'the window of a stream is too large');
+        throw new Http2Fault(ERROR.flowControl, "a stream's flow-control window is too large");
   }
 
   /** Sends a frame of each call in turn, until the room or the bytes are used up. */

@@ -29,6 +29,11 @@ export interface GrpcStatus {
 }
 
 export const OK: GrpcStatus = { code: STATUS.ok, message: '' };
+/** Ends a call that hit a bug. The text of the error stays in the log. */
+export const INTERNAL_ERROR: GrpcStatus = {
+  code: STATUS.internal,
+  message: 'internal error; the request may have taken effect, and the log of the node has details',
+};
 
 /** Of an encoded message. The trailers must fit into one frame. */
 const MESSAGE_BYTES_MAX = 4_096;

@@ -31,33 +31,40 @@ export class Transport {
     this.#host = host;
     this.#socket = socket;
     this.#writtenAt = now;
-    const { methods, limits, onFault } = host;
+    const { methods, limits, onFault, reportFailure } = host;
     this.connection = new Connection({
       methods,
       limits,
       peer,
       now,
       onFault,
+      reportFailure,
       onOutput: () => host.onOutput(this),
     });
     // 'close' follows every error.
     socket.on('error', () => undefined);
     readDirectly(socket, (bytes) => this.receive(bytes));
     socket.on('close', () => {
-      this.connection.cancelCalls();
+      this.#guard(() => this.connection.cancelCalls());
       host.onClosed(this);
     });
     host.wakeAt(this.connection.nextTick);
   }
 
   receive(bytes: Buffer): void {
-    this.connection.receive(bytes, performance.now());
-    if (this.connection.isClosed) this.#end();
-    else this.#host.wakeAt(this.connection.nextTick);
+    this.#guard(() => {
+      this.connection.receive(bytes, performance.now());
+      if (this.connection.isClosed) this.#end();
+      else this.#host.wakeAt(this.connection.nextTick);
+    });
   }
 
   /** All that waits leaves in one write. */
   flush(): void {
+    this.#guard(this.#flush);
+  }
+
+  readonly #flush = (): void => {
     const socket = this.#socket;
     const { sender } = this.connection;
     let pieces: readonly Uint8Array[] = sender.output.take();
@@ -72,11 +79,13 @@ export class Transport {
       if (socket.writableLength >= READ_STOP_BYTES) this.#stopReading();
     }
     if (this.connection.isClosed) this.#end();
-  }
+  };
 
   tick(now: number): void {
-    this.connection.tick(now);
-    if (this.connection.isClosed) this.#end();
+    this.#guard(() => {
+      this.connection.tick(now);
+      if (this.connection.isClosed) this.#end();
+    });
     const { unreadMs } = this.connection.limits;
     const isStuck = this.#socket.writableLength > 0 && now - this.#writtenAt >= unreadMs;
     if (isStuck || (this.#endedAt !== undefined && now - this.#endedAt >= CLOSING_MS)) this.#socket.destroy();
@@ -86,10 +95,21 @@ export class Transport {
     this.#socket.destroy();
   }
 
+  /** After an unexpected error outside a call the state of the connection is unknown, so it is closed. */
+  #guard(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#host.reportFailure(error, 'an HTTP/2 connection');
+      this.connection.isClosed = true;
+      this.#socket.destroy();
+    }
+  }
+
   readonly #onWritten = (): void => {
     const waiting = this.#socket.writableLength;
     this.#writtenAt = performance.now();
-    this.connection.onWritten(waiting);
+    this.#guard(() => this.connection.onWritten(waiting));
     if (!this.#isReadStopped || waiting >= READ_STOP_BYTES / 2) return;
     this.#isReadStopped = false;
     this.#socket.resume();

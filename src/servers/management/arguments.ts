@@ -10,12 +10,12 @@ const ADDRESSES_MAX = 64;
 
 export function requireNodeId(text: string): NodeId {
   if (isNodeId(text)) return text;
-  if (text === '') throw new InvalidRequestError('the request names no node');
-  throw new InvalidRequestError('a node id is 1 to 64 letters, digits, "-", "." and "_"');
+  if (text === '') throw new InvalidRequestError('the request does not specify a node');
+  throw new InvalidRequestError('a node id must consist of 1 to 64 letters, digits, "-", "." and "_"');
 }
 
 export function requireAddresses(texts: readonly string[]): readonly Endpoint[] {
-  if (texts.length === 0) throw new InvalidRequestError('the request names no address');
+  if (texts.length === 0) throw new InvalidRequestError('the request does not specify an address');
   if (texts.length > ADDRESSES_MAX)
     throw new InvalidRequestError(`more than ${ADDRESSES_MAX} addresses in one request`);
   return texts.map((text) => {

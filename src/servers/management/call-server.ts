@@ -33,6 +33,8 @@ import {
   securityService,
 } from './services.ts';
 import { StreamRegistry } from './stream-registry.ts';
+import { containingHost } from './contained-service.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /** Each client of the key-value store has one. */
 const EXCHANGES_MAX = 1_024;
@@ -44,37 +46,41 @@ export class CallServer implements Disposable {
   readonly #forwarder: LeaderForwarder;
   readonly #streams: StreamRegistry = new StreamRegistry();
   readonly #exchanges: StreamRegistry = new StreamRegistry(EXCHANGES_MAX);
+  readonly #reportFailure: ReportFailure;
   readonly #endHealth: () => void;
   /** For other servers of the node. */
   readonly local: LocalMethods;
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
     const { handle, logger, store, access = OPEN_ACCESS, identity, issuer } = options;
-    const { history, reload, securing } = options;
+    const { history, reload, securing, reportFailure } = options;
     const protos = loadProtos();
     const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
     const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer };
-    const context: HandlerContext = { ...parts, history, reload, securing };
-    const interceptors = [checkingCalls(access, (call, metadata) => callerOf(call, metadata, identity))];
+    const context: HandlerContext = { ...parts, history, reload, securing, reportFailure };
+    const interceptors = [checkingCalls(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure)];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
-    this.local = new LocalMethods({ access, identity, forwarder, self: () => handle.view().id });
-    server.addService(protos.management, clusterManagement(context));
-    server.addService(protos.leader, clusterLeader(context));
-    server.addService(protos.node, this.local.add(protos.node, nodeService(context, this.#streams, options.watch)));
-    server.addService(protos.kv, this.local.add(protos.kv, kvService(context, this.#exchanges)));
-    server.addService(protos.security, this.local.add(protos.security, securityService(context)));
-    server.addService(protos.operations, this.local.add(protos.operations, operationsService(context)));
-    addReflection(server);
+    const host = containingHost(server, reportFailure);
+    this.local = new LocalMethods({ access, identity, forwarder, reportFailure, self: () => handle.view().id });
+    host.addService(protos.management, clusterManagement(context));
+    host.addService(protos.leader, clusterLeader(context));
+    host.addService(protos.node, this.local.add(protos.node, nodeService(context, this.#streams, options.watch)));
+    host.addService(protos.kv, this.local.add(protos.kv, kvService(context, this.#exchanges)));
+    host.addService(protos.security, this.local.add(protos.security, securityService(context)));
+    host.addService(protos.operations, this.local.add(protos.operations, operationsService(context)));
+    addReflection(host, reportFailure);
     this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     const named = [MANAGEMENT_SERVICE, LEADER_SERVICE, NODE_SERVICE, KV_SERVICE];
     const services = [...named, SECURITY_SERVICE, OPERATIONS_SERVICE];
-    this.#endHealth = addHealth({ server, handle, services, streams: this.#streams });
+    this.#endHealth = addHealth({ server: host, handle, services, streams: this.#streams });
     this.#server = server;
+    this.#reportFailure = reportFailure;
     this.#forwarder = forwarder;
   }
 
   accept(socket: Socket): void {
-    this.#injector.injectConnection(socket);
+    const inject = (): void => this.#injector.injectConnection(socket);
+    contained(this.#reportFailure, 'accepting a connection', inject, () => socket.destroy())();
   }
 
   requests(): readonly CallCount[] {

@@ -20,10 +20,10 @@ export class BindFailedError extends FunkError {
 }
 
 const BIND_REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'another program listens there (EADDRINUSE)',
+  EADDRINUSE: 'the address is already in use (EADDRINUSE)',
   EADDRNOTAVAIL: 'no interface of this machine has that address (EADDRNOTAVAIL)',
-  EACCES: 'ports below 1024 need privileges (EACCES)',
-  ENOTFOUND: 'the name has no address (ENOTFOUND)',
+  EACCES: 'ports below 1024 require privileges (EACCES)',
+  ENOTFOUND: 'host not found (ENOTFOUND)',
 };
 
 /** The request is invalid: an id is missing, a shard does not exist. Nothing changed. */

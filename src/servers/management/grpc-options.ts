@@ -3,7 +3,8 @@ import type { ChannelOptions } from '@grpc/grpc-js';
 
 /** A request to the key-value store has 1.5 MiB at most; several may share a message. */
 export const REQUEST_BYTES_MAX: number = 4 * 1024 * 1024;
-const KV_RESPONSE_BYTES_MAX: number = 80 * 1024 * 1024;
+/** The store limits its results itself. A lower limit here would turn the response to a committed write into an error. */
+const KV_RESPONSE_BYTES_MAX: number = 1024 * 1024 * 1024;
 /** A shard map of a million shards with epochs is below 10 MB. */
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 

@@ -2,15 +2,18 @@
 import { errorOfRefusal } from '../../handle/access-errors.ts';
 import { decide, refusalOf } from '../../handle/access-control.ts';
 import { needsOfKvRequest, needsOfResult } from '../../handle/key-needs.ts';
-import type { KvDone } from '../../handle/kv-errors.ts';
+import { type KvDone, ReplyGoneError } from '../../handle/kv-errors.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
 import type { KvRequest } from '../../model/kv.ts';
-import { markedSession, type SessionOwner, withOwnSession } from './own-sessions.ts';
+import { indexOfSession, markedSession, type SessionOwner, withOwnSession } from './own-sessions.ts';
 import { KV_SERVICE } from './protos.ts';
 import type { HandlerContext } from './rpc.ts';
 
 type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;
+
+/** Of each node, the log index of the last session that was opened through it: a non-member knows no other. */
+const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
 /** As the handle's method `kv`. Rejects besides with the errors of `access-errors.ts`. */
 export function askKv(
@@ -31,7 +34,8 @@ async function askChecked(
 ): Promise<KvDone> {
   const owner = (): SessionOwner => {
     const { user, node = 'nobody' } = access.standingOf(caller);
-    return { name: user === undefined ? `node ${node}` : `user ${user}`, keys: issuer?.gossipKeys ?? [] };
+    const logIndex = Math.max(handle.view().appliedIndex, openedAt.get(handle) ?? 0);
+    return { name: user === undefined ? `node ${node}` : `user ${user}`, keys: issuer?.gossipKeys ?? [], logIndex };
   };
   const hasSession = asked.kind === 'closeSession' || (asked.kind === 'mutate' && asked.session !== undefined);
   const needs = needsOfKvRequest(asked);
@@ -47,8 +51,15 @@ async function askChecked(
   // A right that was taken away before the read began: this node may have learned of it only by now.
   // And a request with the session and number of another one gets its stored reply.
   const since = refusalOf(access, caller, asked.kind === 'read' ? needs : needsOfResult(done.result));
-  if (since !== undefined && since.kind !== 'unready') throw errorOfRefusal(since);
+  if (since !== undefined && since.kind !== 'unready') {
+    const hasLostPermission = asked.kind === 'mutate' && refusalOf(access, caller, needs) !== undefined;
+    if (!hasLostPermission) throw errorOfRefusal(since);
+    throw new ReplyGoneError(
+      `the request took effect by revision ${done.revision}; its result is withheld: ${since.reason}`,
+    );
+  }
   if (asked.kind !== 'openSession' || done.result.kind !== 'session') return done;
+  openedAt.set(handle, indexOfSession(done.result.session));
   return { ...done, result: { kind: 'session', session: markedSession(done.result.session, owner()) } };
 }
 

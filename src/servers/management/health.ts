@@ -1,15 +1,11 @@
 /** grpc.health.v1: the server and its services are SERVING while the node is Operational. */
-import {
-  type sendUnaryData,
-  type Server,
-  type ServerUnaryCall,
-  type ServerWritableStream,
-  status,
-} from '@grpc/grpc-js';
+import { type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
 import { serviceDefinition } from './service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
+import type { ServiceHost } from './contained-service.ts';
+import { boundedDetails } from './status.ts';
 
 const HEALTH_SERVICE = 'grpc.health.v1.Health';
 /** The service name that stands for the whole server. */
@@ -26,7 +22,7 @@ type Watch = ServerWritableStream<Question, Answer>;
 
 /** Adds the service; returns the function that tells its watchers that the server stops. */
 export function addHealth(options: {
-  readonly server: Server;
+  readonly server: ServiceHost;
   readonly handle: NodeHandle;
   readonly services: readonly string[];
   readonly streams: StreamRegistry;
@@ -49,7 +45,8 @@ export function addHealth(options: {
   server.addService(serviceDefinition(HEALTH_SERVICE), {
     Check: ({ request: { service } }: ServerUnaryCall<Question, Answer>, callback: sendUnaryData<Answer>): void => {
       if (names.has(service)) callback(null, { status: statusOf(service) });
-      else callback({ code: status.NOT_FOUND, details: `Health status unknown for service ${service}` });
+      else
+        callback({ code: status.NOT_FOUND, details: boundedDetails(`Health status unknown for service ${service}`) });
     },
     List: (_call: ServerUnaryCall<object, object>, callback: sendUnaryData<object>): void => {
       callback(null, { statuses: Object.fromEntries([...names].map((name) => [name, { status: statusOf(name) }])) });

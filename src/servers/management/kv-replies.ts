@@ -36,7 +36,7 @@ export function answerOf(request: KvRequest, { revision, result }: KvDone): KvTo
 
 export function errorAnswer(error: unknown): KvTold {
   if (error instanceof FunkError) return { error: { code: error.code, message: error.message } };
-  return { error: { code: 'FUNK_INTERNAL', message: 'internal error; the log of this node tells more' } };
+  return { error: { code: 'FUNK_INTERNAL', message: 'internal error; see the log of this node' } };
 }
 
 function putMessage(revision: number, { prev }: Extract<KvResult, { kind: 'put' }>): KvPutResponse {

@@ -37,7 +37,7 @@ export function requestOf(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRe
   if (ask.txn) {
     const { compares, success, failure } = ask.txn;
     if (Math.max(compares.length, success.length, failure.length) > TXN_PARTS_MAX)
-      throw new InvalidRequestError(`a transaction has at most ${TXN_PARTS_MAX} comparisons and operations`);
+      throw new InvalidRequestError(`a transaction can have at most ${TXN_PARTS_MAX} comparisons and operations`);
     const mutation: KvMutation = {
       kind: 'txn',
       compares: compares.map(compareOf),
@@ -56,7 +56,7 @@ function mutating(mutation: KvMutation, { mark }: { readonly mark: KvMark__Outpu
 }
 
 function markOf({ session, seq, ackedBelow }: KvMark__Output): SessionMark {
-  if (![session, seq, ackedBelow].every(isSafe)) throw new InvalidRequestError('a number of a session is too large');
+  if (![session, seq, ackedBelow].every(isSafe)) throw new InvalidRequestError('a session number is too large');
   return { session, seq, ackedBelow };
 }
 
@@ -70,15 +70,15 @@ function operationOf({ put, delete: remove, range }: KvOperation__Output): KvOpe
   if (put) return { kind: 'put', key: put.key, value: put.value, prevKv: put.prevKv };
   if (remove) return { kind: 'delete', key: remove.key, rangeEnd: remove.rangeEnd, prevKv: remove.prevKv };
   if (range) return { kind: 'range', ...queryOf(range) };
-  throw new InvalidRequestError('an operation of a transaction is empty');
+  throw new InvalidRequestError('a transaction operation is empty');
 }
 
 function compareOf({ key, target, relation, number, value }: KvCompare__Output): KvCompare {
-  if (!isRelation(relation)) throw new InvalidRequestError(`"${relation}" is no comparison`);
+  if (!isRelation(relation)) throw new InvalidRequestError(`"${relation}" is not a comparison operator`);
   if (target === 'value') return { key, relation, target, operand: value };
   if (target !== 'version' && target !== 'createRevision' && target !== 'modRevision')
     throw new InvalidRequestError(`"${target}" cannot be compared`);
-  if (!isSafe(number)) throw new InvalidRequestError('a number to compare with is too large');
+  if (!isSafe(number)) throw new InvalidRequestError('a comparison value is too large');
   return { key, relation, target, operand: number };
 }
 

@@ -75,7 +75,7 @@ export class LeaderForwarder implements Disposable {
     const known = leader as NodeId;
     const deadline = earlierDeadline(call.deadline, deadlineIn(FORWARD_BOUND_MS));
     await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_BOUND_MS))).catch((error: unknown) => {
-      throw new LeaderUnreachableError(known, `its management endpoint ${address} does not answer`, { cause: error });
+      throw new LeaderUnreachableError(known, `its management endpoint ${address} is not responding`, { cause: error });
     });
     if (call.signal.aborted) throw call.signal.reason as Error;
     return await callUnary(client, method, request, this.#terms(call, deadline));
@@ -95,9 +95,9 @@ export class LeaderForwarder implements Disposable {
     if (call.hops > 0) throw new UnknownNodeError(node, 'the call was forwarded to another node');
     if (this.#closed) throw new StoppedError('the management server is stopping');
     const member = this.#handle.view().members.find(({ name }) => name === node);
-    if (member === undefined) throw new UnknownNodeError(node, 'gossip does not know it');
+    if (member === undefined) throw new UnknownNodeError(node, 'it is not a known gossip member');
     const endpoint = managementOf(member.tags);
-    if (endpoint === undefined) throw new NodeUnreachableError(node, 'gossip knows no management endpoint of it');
+    if (endpoint === undefined) throw new NodeUnreachableError(node, 'it does not publish a management endpoint');
     const closed = closedTo(this.#handle.view(), member.tags);
     if (closed !== undefined) throw new NodeUnreachableError(node, closed);
     const address = formatEndpoint(endpoint);
@@ -105,7 +105,7 @@ export class LeaderForwarder implements Disposable {
     try {
       const deadline = earlierDeadline(call.deadline, deadlineIn(to.boundMs));
       await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_BOUND_MS))).catch((error: unknown) => {
-        throw new NodeUnreachableError(node, `its management endpoint ${address} does not answer`, { cause: error });
+        throw new NodeUnreachableError(node, `its management endpoint ${address} is not responding`, { cause: error });
       });
       if (call.signal.aborted) throw call.signal.reason as Error;
       return await callUnary(client, method, request, this.#terms(call, deadline));
@@ -134,7 +134,8 @@ export class LeaderForwarder implements Disposable {
     if (leader === undefined || leader === view.id) throw new NotLeaderError(undefined);
     const tags = view.members.find((member) => member.name === leader)?.tags;
     const endpoint = tags === undefined ? undefined : managementOf(tags);
-    if (endpoint === undefined) throw new LeaderUnreachableError(leader, 'gossip knows no management endpoint of it');
+    if (endpoint === undefined)
+      throw new LeaderUnreachableError(leader, 'it does not publish a management endpoint, or is not a known member');
     const closed = closedTo(view, tags);
     if (closed !== undefined) throw new LeaderUnreachableError(leader, closed);
     const address = formatEndpoint(endpoint);
@@ -169,7 +170,10 @@ function closedTo({ endpoints }: NodeView, tags: ReadonlyMap<string, string> | u
   const [theirs, ours] = [parseEndpoint(tags?.get(TAG_EP_SERF) ?? ''), endpoints.get(TAG_EP_SERF)];
   if (management === undefined || !isLocalHost(management.host)) return undefined;
   if (theirs === undefined || isLocalHost(theirs.host) || theirs.host === ours?.host) return undefined;
-  return `its management endpoint ${formatEndpoint(management)} is open on its own machine only: run the command there, or start it with an address that others reach`;
+  return (
+    `its management endpoint ${formatEndpoint(management)} is only reachable from its own machine: ` +
+    'run the command there, or start it with an address that other machines can reach'
+  );
 }
 
 /** Calls `here` when `nodeId` is empty or names this node; else the node that it names answers, within `boundMs`. */
@@ -209,10 +213,10 @@ export async function atLeader<Request, Response>(
 function refusalOf(error: ServiceError): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
-    if (error.code === status.CANCELLED) return new CallerGoneError('the caller has gone');
+    if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');
     if (error.code === status.DEADLINE_EXCEEDED || error.code === status.UNAVAILABLE) {
       return new OutcomeUnknownError(
-        `the node it was forwarded to did not answer (${error.details}); the request may still take effect`,
+        `the node it was forwarded to did not respond (${error.details}); the request may still take effect`,
       );
     }
   }

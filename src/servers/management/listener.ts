@@ -10,9 +10,8 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { atHttp2Opening } from '../../io/transport/http2-preface.ts';
 import { listenAt } from '../../io/transport/listen-at.ts';
 import { BindFailedError } from './errors.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** Beyond it new connections are closed. */
-export const CONNECTIONS_MAX = 512;
 /** Shortest time between two log lines about malformed connections. */
 const LOG_EVERY_MS = 10_000;
 
@@ -23,6 +22,8 @@ export interface ListenerOptions {
   readonly logger: Logger | undefined;
   /** Of a secured node. */
   readonly identity: TlsIdentity | undefined;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
 }
 
 export class Listener {
@@ -32,13 +33,15 @@ export class Listener {
   readonly #silent = new Set<Socket>();
   readonly #secure: SecureAccept;
   readonly #logger: Logger | undefined;
+  readonly #admit: AdmitConnection | undefined;
   #accepted = 0;
   #refused = 0;
   #malformed = 0;
   #unlogged = 0;
   #loggedAt = Number.NEGATIVE_INFINITY;
 
-  private constructor(server: Server, { accept, identity, logger }: ListenerOptions) {
+  private constructor(server: Server, { accept, admit, identity, logger }: ListenerOptions) {
+    this.#admit = admit;
     this.#server = server;
     this.#logger = logger;
     this.#secure = new SecureAccept({
@@ -53,12 +56,8 @@ export class Listener {
   static async open(options: ListenerOptions): Promise<Listener> {
     const { endpoint, logger } = options;
     const server = createServer({ noDelay: true });
-    server.maxConnections = CONNECTIONS_MAX;
     const listener = new Listener(server, options);
     server.on('connection', (socket) => listener.take(socket));
-    server.on('drop', () => {
-      listener.#refused += 1;
-    });
     await listener.moveTo(endpoint);
     // Errors after binding concern single connections, such as too many open files. The server goes on.
     server.on('error', (error) => logger?.log('warn', 'acceptFailed', { error: error.message }));
@@ -74,9 +73,8 @@ export class Listener {
 
   /** A connection to this port, or one of another port that is meant for this server. */
   take(socket: Socket): void {
-    if (this.#sockets.size >= CONNECTIONS_MAX) {
+    if (this.#admit?.(socket) === false) {
       this.#refused += 1;
-      socket.destroy();
       return;
     }
     this.#accepted += 1;
@@ -141,7 +139,7 @@ export class Listener {
         this.#silent.delete(socket);
         accept(socket);
       },
-      onGarbage: () => this.#onMalformed(from, 'it does not begin as HTTP/2'),
+      onGarbage: () => this.#onMalformed(from, 'the connection does not start with the HTTP/2 preface'),
     });
   }
 

@@ -17,7 +17,8 @@ import type { NodeId } from '../../model/ids.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { refusalOfMethod } from './method-rights.ts';
 import { callerOf } from './rpc.ts';
-import { statusResponse } from './status.ts';
+import { isForeseen, statusResponse } from './status.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 type Method = handleUnaryCall<unknown, unknown>;
 type Definition = ServiceDefinition[string];
@@ -31,6 +32,7 @@ export interface LocalMethodsParts {
   /** The name of this node. */
   readonly self: () => NodeId;
   readonly forwarder: LeaderForwarder;
+  readonly reportFailure: ReportFailure;
 }
 
 export class LocalMethods {
@@ -53,11 +55,15 @@ export class LocalMethods {
 
   async ask({ method, request, node, asker }: LocalCall): Promise<LocalAnswer> {
     const found = this.#methods.get(method);
-    if (found === undefined) return refused(status.UNIMPLEMENTED, `there is no method ${method}`);
+    if (found === undefined) return refused(status.UNIMPLEMENTED, `unknown method ${method}`);
     const metadata = new Metadata();
     for (const name of ['authorization', 'token']) {
       const value = asker.sent(name);
-      if (value !== undefined) metadata.set(name, value);
+      if (value === undefined) continue;
+      // HTTP allows more characters in a header than gRPC does in metadata.
+      if (!/^[ -~]*$/.test(value))
+        return refused(status.INVALID_ARGUMENT, `the header ${name} must be printable ASCII`);
+      metadata.set(name, value);
     }
     const call = new CallInside(metadata, asker);
     const { access, identity, self } = this.#parts;
@@ -89,6 +95,7 @@ export class LocalMethods {
       const to = { node, boundMs: OTHER_BOUND_MS };
       return { kind: 'done', response: await this.#parts.forwarder.forwardTo(call, to, method, request) };
     } catch (error) {
+      if (!isForeseen(error)) this.#parts.reportFailure(error, `forwarding ${method.path.slice(1)}`);
       const { code, details } = statusResponse(error);
       return refused(code ?? status.UNKNOWN, details ?? 'the call failed');
     }

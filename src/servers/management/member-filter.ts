@@ -6,8 +6,13 @@ import { InvalidRequestError } from './errors.ts';
 
 type Test = (text: string) => boolean;
 
+/** Each expression is compiled and matched against every member while the node waits. */
+const TAG_FILTERS_MAX = 64;
+
 /** An empty expression matches everything. @throws {InvalidRequestError} for an invalid expression. */
 export function memberFilter({ name, status, tags }: ListMembersRequest__Output): (member: Member) => boolean {
+  if (tags.length > TAG_FILTERS_MAX)
+    throw new InvalidRequestError(`a request may filter by at most ${TAG_FILTERS_MAX} tags`);
   const isNamed = wholeOf('name', name);
   const isInState = wholeOf('status', status);
   const wanted = tags.map((tag) => [tag.name, wholeOf(`tag ${tag.name}`, tag.value)] as const);
@@ -23,6 +28,7 @@ function wholeOf(what: string, expression: string): Test {
   const test = compilePattern(`^(?:${expression})$`);
   if (test !== undefined) return test;
   throw new InvalidRequestError(
-    `the filter of ${what} is no regular expression in RE2 syntax of at most ${PATTERN_LENGTH_MAX} characters: ${expression}`,
+    `the filter for ${what} must be an RE2 regular expression of at most ` +
+      `${PATTERN_LENGTH_MAX} characters: ${expression}`,
   );
 }

@@ -17,7 +17,8 @@ import {
   OPERATIONS_SERVICE,
   SECURITY_SERVICE,
 } from './protos.ts';
-import { statusResponse } from './status.ts';
+import { INTERNAL_ERROR, statusResponse } from './status.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** `known`: any user or node of the cluster. `anybody`: also who has shown nothing. */
 type Demand = 'anybody' | 'known' | ManagementRight;
@@ -133,10 +134,11 @@ export async function refusalOfMethod(
   return refusal;
 }
 
-/** Refuses calls before their method sees them. While nothing is enforced, calls pass as they are. */
+/** Refuses calls before their request is read or decoded. While nothing is enforced, calls pass as they are. */
 export function checkingCalls(
   access: AccessControl,
   callerOf: (call: ServerInterceptingCallInterface, metadata: Metadata) => Caller,
+  reportFailure: ReportFailure,
 ): ServerInterceptor {
   return ({ path }, call) => {
     const need = access.isEnforced ? needOfMethod(path) : undefined;
@@ -144,9 +146,14 @@ export function checkingCalls(
     if (need === undefined) return call as ServerInterceptingCall;
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {
-        void refusalOfMethod(access, callerOf(call, metadata), path).then((refusal) => {
+        const check = async (): Promise<void> => {
+          const refusal = await refusalOfMethod(access, callerOf(call, metadata), path);
           if (refusal === undefined) next(metadata);
           else call.sendStatus(statusResponse(errorOfRefusal(refusal)));
+        };
+        check().catch((error: unknown) => {
+          reportFailure(error, `authorizing ${path.slice(1)}`);
+          call.sendStatus(INTERNAL_ERROR);
         });
       })
       .build();

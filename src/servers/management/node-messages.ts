@@ -38,6 +38,8 @@ export function statusMessage(view: NodeView, now: number): Status {
     appliedIndex: view.appliedIndex,
     voterCount: raft.filter((state) => state === 'Voter').length,
     votersDown: votersDown(view),
+    minVoters: view.minVoters ?? 0,
+    shrunkFrom: view.shrunkFrom ?? 0,
     learnerCount: raft.filter((state) => state !== 'Voter').length,
     memberCount: aliveCount(view),
     mapVersion: map?.version ?? 0,

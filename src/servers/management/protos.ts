@@ -1,5 +1,6 @@
 /** The services of the management port. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
+import { once } from '../../base/once.ts';
 import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/ClusterLeaderService.ts';
 import type { KvDefinition } from '../../gen/funk/v1/Kv.ts';
 import type { NodeDefinition } from '../../gen/funk/v1/Node.ts';
@@ -24,17 +25,12 @@ export interface Protos {
   readonly operations: OperationsDefinition & ServiceDefinition;
 }
 
-/** Made once, when somebody asks: whoever forwards a call or asks another node needs them, too. */
-const known: { protos?: Protos } = {};
-
-export function loadProtos(): Protos {
-  known.protos ??= {
-    management: serviceDefinition<Protos['management']>(MANAGEMENT_SERVICE),
-    leader: serviceDefinition<Protos['leader']>(LEADER_SERVICE),
-    node: serviceDefinition<Protos['node']>(NODE_SERVICE),
-    kv: serviceDefinition<Protos['kv']>(KV_SERVICE),
-    security: serviceDefinition<Protos['security']>(SECURITY_SERVICE),
-    operations: serviceDefinition<Protos['operations']>(OPERATIONS_SERVICE),
-  };
-  return known.protos;
-}
+/** The service definitions, which the server and every caller of another node share. */
+export const loadProtos: () => Protos = once(() => ({
+  management: serviceDefinition<Protos['management']>(MANAGEMENT_SERVICE),
+  leader: serviceDefinition<Protos['leader']>(LEADER_SERVICE),
+  node: serviceDefinition<Protos['node']>(NODE_SERVICE),
+  kv: serviceDefinition<Protos['kv']>(KV_SERVICE),
+  security: serviceDefinition<Protos['security']>(SECURITY_SERVICE),
+  operations: serviceDefinition<Protos['operations']>(OPERATIONS_SERVICE),
+}));

@@ -2,52 +2,40 @@
  * gRPC server reflection, v1 and v1alpha. The descriptors are made at the first call: that takes longer than the rest of the server's start, and most
  * servers never need them.
  */
-import {
-  type handleBidiStreamingCall,
-  type Server,
-  type ServerDuplexStream,
-  type ServiceDefinition,
-  status,
-  type UntypedServiceImplementation,
-} from '@grpc/grpc-js';
+import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
+import type { PackageDefinition } from '@grpc/proto-loader';
 import { assert } from '../../base/assert.ts';
-import { findProtoFolder } from '../../io/proto-folder.ts';
+import type { ServiceHost } from './contained-service.ts';
+import { INTERNAL_ERROR } from './status.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
-type Handler = handleBidiStreamingCall<unknown, unknown>;
-
-/** One version of the service, as `@grpc/reflection` adds it to a server. */
-interface RealService {
-  readonly definition: ServiceDefinition;
-  readonly implementation: UntypedServiceImplementation;
+/** The two versions have the same messages, so one implementation serves both. */
+interface Reflection {
+  readonly method: ServiceDefinition[string];
+  readonly respond: (request: unknown) => unknown;
 }
 
-const FILES = [
-  'clusterfunk/management.proto',
-  'clusterfunk/cluster.proto',
-  'clusterfunk/shard.proto',
-  'funk/v1/node.proto',
-  'funk/v1/kv.proto',
-  'funk/v1/security.proto',
-  'funk/v1/operations.proto',
-];
-const METHOD = 'ServerReflectionInfo';
-const SERVICES = ['grpc.reflection.v1.ServerReflection', 'grpc.reflection.v1alpha.ServerReflection'];
+/** The private part of `ReflectionService` that we use. Its `addToServer` reads files, which an application's bundle does not have. */
+interface ReflectionInternals {
+  readonly v1: { handleServerReflectionRequest(request: unknown): unknown };
+}
 
-/** Adds both versions to the server. The definitions are read from `proto/` at the first call. */
-export function addReflection(server: Server): void {
-  let real: Promise<ReadonlyMap<string, RealService>> | undefined;
+const METHOD = 'ServerReflectionInfo';
+const SERVICES = ['grpc.reflection.v1.ServerReflection', 'grpc.reflection.v1alpha.ServerReflection'] as const;
+
+/** Adds both versions to the server. */
+export function addReflection(server: ServiceHost, report: ReportFailure): void {
+  let loading: Promise<Reflection> | undefined;
   for (const name of SERVICES) {
-    const path = `/${name}/${METHOD}`;
-    server.addService(bytesService(path), {
+    server.addService(bytesService(`/${name}/${METHOD}`), {
       [METHOD]: (call: ServerDuplexStream<Buffer, Buffer>): void => {
-        real ??= realServices();
-        real
-          .then((services) => {
-            const service = services.get(path);
-            assert(service !== undefined, `@grpc/reflection serves ${path}`);
-            answer(call, service);
-          })
-          .catch((error: unknown) => call.emit('error', { code: status.INTERNAL, details: String(error) }));
+        loading ??= loadReflection();
+        loading
+          .then((reflection) => answer(call, reflection, report))
+          .catch((error: unknown) => {
+            report(error, METHOD);
+            call.emit('error', INTERNAL_ERROR);
+          });
       },
     });
   }
@@ -69,51 +57,40 @@ function bytesService(path: string): ServiceDefinition {
   };
 }
 
-async function realServices(): Promise<ReadonlyMap<string, RealService>> {
-  const [{ ReflectionService }, { loadSync }, { protoPath }] = await Promise.all([
+async function loadReflection(): Promise<Reflection> {
+  const [{ ReflectionService }, { fromJSON }, { FILE_DESCRIPTORS, REFLECTION_DEFINITIONS }] = await Promise.all([
     import('@grpc/reflection'),
     import('@grpc/proto-loader'),
-    import('grpc-health-check'),
+    import('../../gen/reflection-definitions.ts'),
   ]);
-  const services = new Map<string, RealService>();
-  const addService = (definition: ServiceDefinition, implementation: UntypedServiceImplementation): void => {
-    for (const { path } of Object.values(definition)) services.set(path, { definition, implementation });
-  };
-  // With the field names of the files.
-  const reading = { longs: Number, enums: String, defaults: true, oneofs: true, keepCase: true };
-  const contracts = {
-    ...loadSync(FILES, { ...reading, includeDirs: [findProtoFolder()] }),
-    ...loadSync(protoPath, { keepCase: true }),
-  };
-  new ReflectionService(contracts).addToServer({ addService } as unknown as Server);
-  return services;
+  const fileDescriptorProtos = FILE_DESCRIPTORS.map((text) => Buffer.from(text, 'base64'));
+  const described = { files: { fileDescriptorProtos } } as unknown as PackageDefinition;
+  const { v1 } = new ReflectionService(described) as unknown as ReflectionInternals;
+  const loaded = fromJSON(REFLECTION_DEFINITIONS, { longs: String, enums: String, defaults: true, oneofs: true });
+  const method = (loaded[SERVICES[0]] as ServiceDefinition)[METHOD];
+  assert(method !== undefined, `the service has a method ${METHOD}`);
+  return { method, respond: (request) => v1.handleServerReflectionRequest(request) };
 }
 
-/** Connects the call, which has bytes, to the real service, which has messages. */
-function answer(call: ServerDuplexStream<Buffer, Buffer>, { definition, implementation }: RealService): void {
-  const method = definition[METHOD];
-  assert(method !== undefined, `the service has a method ${METHOD}`);
-  const handler = implementation[METHOD] as Handler;
-  const onData = (bytes: Buffer, listener: (message: unknown) => void): void => {
-    let message: unknown;
+function answer(
+  call: ServerDuplexStream<Buffer, Buffer>,
+  { method, respond }: Reflection,
+  report: ReportFailure,
+): void {
+  const onData = (bytes: Buffer): void => {
+    let request: unknown;
     try {
-      message = method.requestDeserialize(bytes);
+      request = method.requestDeserialize(bytes);
     } catch (error) {
       // The text of grpc-js for an unreadable message.
       call.emit('error', { code: status.INTERNAL, details: `Error deserializing request: ${String(error)}` });
       return;
     }
-    listener(message);
+    // A short request has a long response, so requests are read only as fast as the client reads.
+    if (!call.write(method.responseSerialize(respond(request)))) call.pause();
   };
-  const stream = {
-    on: (event: string, listener: (message?: unknown) => void): void => {
-      if (event === 'data') call.on('data', (bytes: Buffer) => onData(bytes, listener));
-      else call.on(event, listener);
-    },
-    write: (message: unknown): boolean => call.write(method.responseSerialize(message)),
-    end: (): void => {
-      call.end();
-    },
-  };
-  handler(stream as unknown as ServerDuplexStream<unknown, unknown>);
+  const fail = (): unknown => call.emit('error', INTERNAL_ERROR);
+  call.on('drain', () => call.resume());
+  call.on('end', () => call.end());
+  call.on('data', contained(report, METHOD, onData, fail));
 }

@@ -29,7 +29,8 @@ import { whileAllowed } from './method-rights.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from './protos.ts';
-import { grpcStatus, isForeseen, rethrowBroken, statusResponse } from './status.ts';
+import { grpcStatus, INTERNAL_ERROR, isForeseen, statusResponse } from './status.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** Metadata key: how often the call was forwarded. */
 export const HOPS_KEY = 'funk-hops';
@@ -47,6 +48,7 @@ export interface HandlerContext {
   readonly counts: CallCounts;
   readonly access: AccessControl;
   readonly logger: Logger | undefined;
+  readonly reportFailure: ReportFailure;
   /** For users, roles and tokens. Every node has one. */
   readonly store: StoreAccess | undefined;
   /** Undefined: the node is not secured. */
@@ -86,38 +88,43 @@ export function unary<Request, Response>(
 ): handleUnaryCall<Request, Response> {
   return (grpcCall, callback) => {
     const aborter = new AbortController();
+    const call = describe(grpcCall, context.identity, aborter.signal);
     const bound = setTimeout(() => {
       aborter.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
     }, rpc.boundMs);
-    const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller has gone'));
+    const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller cancelled the request'));
     grpcCall.on('cancelled', onCancelled);
     const end = (): void => {
       clearTimeout(bound);
       grpcCall.off('cancelled', onCancelled);
     };
-    const call = describe(grpcCall, context.identity, aborter.signal);
     // The caller is answered also when the handler does not heed the signal.
     abortable<Response>(aborter.signal, (resolve, reject) => {
       Promise.resolve()
         .then(() => rpc.handler(context, call))
         .then(resolve, reject);
       return () => undefined;
-    }).then(
-      (response) => {
-        end();
-        const code = errorCodeIn(response);
-        context.counts.add(rpc.method, code ?? 'OK');
-        noteCommand(context, rpc.method, call, code);
-        callback(null, response);
-      },
-      (error: unknown) => {
-        end();
-        context.counts.add(rpc.method, status[grpcStatus(error)] ?? 'UNKNOWN');
-        reportUnforeseen(context, rpc.method, error);
-        noteCommand(context, rpc.method, call, error instanceof Error ? error.message : String(error));
-        callback(statusResponse(error));
-      },
-    );
+    })
+      .then(
+        (response) => {
+          end();
+          const code = errorCodeIn(response);
+          context.counts.add(rpc.method, code ?? 'OK');
+          noteCommand(context, rpc.method, call, code);
+          callback(null, response);
+        },
+        (error: unknown) => {
+          end();
+          context.counts.add(rpc.method, status[grpcStatus(error)] ?? 'UNKNOWN');
+          reportUnforeseen(context, rpc.method, error);
+          noteCommand(context, rpc.method, call, error instanceof Error ? error.message : String(error));
+          callback(statusResponse(error));
+        },
+      )
+      .catch((error: unknown) => {
+        context.reportFailure(error, rpc.method);
+        callback(INTERNAL_ERROR);
+      });
   };
 }
 
@@ -136,34 +143,36 @@ export function streaming<Request, Response>(
 ): handleServerStreamingCall<Request, Response> {
   return (call) => {
     const aborter = new AbortController();
+    const caller = context.access.lasting(callerOf(call, call.metadata, context.identity));
     const leave = streams.enter({ end: () => aborter.abort(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
       failStream(context, { method, call, error: streamLimit() });
       return;
     }
-    call.on('cancelled', () => aborter.abort(new CallerGoneError('the caller has gone')));
-    const caller = context.access.lasting(callerOf(call, call.metadata, context.identity));
+    call.on('cancelled', () => aborter.abort(new CallerGoneError('the caller cancelled the request')));
     const forget = whileAllowed(context.access, caller, method, (error) => aborter.abort(error));
     const end = (): void => {
       forget();
       leave();
     };
-    handler(context, call, aborter.signal).then(
-      () => {
-        end();
-        context.counts.add(method, 'OK');
-        call.end();
-      },
-      (error: unknown) => {
-        end();
-        failStream(context, { method, call, error });
-      },
-    );
+    handler(context, call, aborter.signal)
+      .then(
+        () => {
+          end();
+          context.counts.add(method, 'OK');
+          call.end();
+        },
+        (error: unknown) => {
+          end();
+          failStream(context, { method, call, error });
+        },
+      )
+      .catch((error: unknown) => context.reportFailure(error, method));
   };
 }
 
 export function streamLimit(): StreamLimitError {
-  return new StreamLimitError('this node serves as many streams as it can; ask another');
+  return new StreamLimitError('this node has reached its stream limit; use another node');
 }
 
 /** Ends a stream with the status of an error, and counts it. */
@@ -181,11 +190,9 @@ export function failStream(
   call.emit('error', statusResponse(error));
 }
 
-/** Logs errors that `status.ts` does not list. A failed invariant ends the process. */
+/** Logs and counts errors that `status.ts` does not list. */
 export function reportUnforeseen(context: HandlerContext, method: string, error: unknown): void {
-  if (isForeseen(error)) return;
-  context.logger?.log('error', 'callFailed', { method, error: error instanceof Error ? error.stack : String(error) });
-  rethrowBroken(error);
+  if (!isForeseen(error)) context.reportFailure(error, method);
 }
 
 /** The caller's `host:port`, with an IPv4 address written as such and an IPv6 one in brackets. */

@@ -20,6 +20,8 @@ import type { Reload } from './rpc.ts';
 import type { WatchLimits } from './handlers/node/watch.ts';
 import { MapHistory } from './map-history.ts';
 import { Listener } from './listener.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** Calls under way get this long when the server stops; then they are cut, for grpc-js would wait for ever for an open stream. */
 const STOP_GRACE_MS = 5_000;
@@ -28,7 +30,10 @@ export interface ManagementServerOptions {
   readonly handle: NodeHandle;
   /** Where to listen; port 0 takes any free one. */
   readonly endpoint: Endpoint;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
   readonly logger?: Logger;
+  readonly reportFailure: ReportFailure;
   /** 5 s unless given. */
   readonly stopGraceMs?: number;
   readonly watch?: WatchLimits;
@@ -78,8 +83,14 @@ export async function createManagementServer(options: ManagementServerOptions): 
   const maps = new MapHistory(options.handle);
   const calls = new LoadedCalls(options, maps);
   try {
-    const { endpoint, logger, identity } = options;
-    const listener = await Listener.open({ endpoint, accept: (socket) => calls.accept(socket), logger, identity });
+    const { endpoint, logger, identity, admit } = options;
+    const listener = await Listener.open({
+      endpoint,
+      accept: (socket) => calls.accept(socket),
+      logger,
+      identity,
+      admit,
+    });
     return new RunningServer({ options, maps, calls, listener });
   } catch (error) {
     maps[Symbol.dispose]();

@@ -1,6 +1,5 @@
 /** Maps errors to gRPC statuses and to clusterfunk's error codes. */
 import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
-import { InvariantError } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { Error as ManagepbError } from '../../gen/managepb/Error.ts';
 import { ForwardedRefusal } from './errors.ts';
@@ -23,6 +22,7 @@ const VERDICTS: Readonly<Record<string, Verdict>> = {
   FUNK_UNKNOWN_NODE: { status: status.NOT_FOUND, managepb: 'UNKNOWN_ID' },
   FUNK_ALREADY_MEMBER: { status: status.ALREADY_EXISTS, managepb: 'INVALID' },
   FUNK_INVALID_REQUEST: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
+  FUNK_INVALID_ARGUMENT: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
   FUNK_TAGS_TOO_LARGE: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
   FUNK_STORAGE_FULL: { status: status.RESOURCE_EXHAUSTED, managepb: 'GENERIC' },
   FUNK_REFUSED: { status: status.FAILED_PRECONDITION, managepb: 'GENERIC' },
@@ -48,7 +48,16 @@ const VERDICTS: Readonly<Record<string, Verdict>> = {
 /** For errors that the table does not list. */
 const UNFORESEEN: Verdict = { status: status.INTERNAL, managepb: 'GENERIC' };
 
-/** Whether the table lists this error. Others must be logged. */
+/** The status of a call that failed because of a bug. */
+export const INTERNAL_ERROR: { readonly code: status; readonly details: string } = {
+  code: status.INTERNAL,
+  details: 'internal error; see the log of this node',
+};
+
+/** A message may quote a request of any size. It travels percent-encoded in a trailer, and common clients accept 8 KiB of trailers. */
+const DETAILS_BYTES_MAX = 2_000;
+
+/** Whether the table lists this error. Others must be reported as internal errors. */
 export function isForeseen(error: unknown): boolean {
   return error instanceof ForwardedRefusal || verdict(error) !== UNFORESEEN;
 }
@@ -71,16 +80,9 @@ export function managepbError(error: unknown): ManagepbError {
 }
 
 export function managepbCode(error: unknown): ManagepbCode {
-  const held = error instanceof ForwardedRefusal ? VERDICTS[error.funkCode] : undefined;
+  const held =
+    error instanceof ForwardedRefusal && Object.hasOwn(VERDICTS, error.funkCode) ? VERDICTS[error.funkCode] : undefined;
   return (held ?? verdict(error)).managepb;
-}
-
-/** A failed invariant must end the process, not only the call: it is thrown as an uncaught exception. */
-export function rethrowBroken(error: unknown): void {
-  if (!(error instanceof InvariantError)) return;
-  setImmediate(() => {
-    throw error;
-  });
 }
 
 function verdict(error: unknown): Verdict {
@@ -88,5 +90,14 @@ function verdict(error: unknown): Verdict {
 }
 
 function textOf(error: unknown): string {
-  return error instanceof FunkError ? error.message : 'internal error; the log of this node tells more';
+  return error instanceof FunkError ? boundedDetails(error.message) : INTERNAL_ERROR.details;
+}
+
+/** Keeps both ends of a long message, since the reason often follows the quoted input. Also replaces lone surrogates, which grpc-js cannot encode. */
+export function boundedDetails(message: string): string {
+  const bytes = Buffer.from(message);
+  if (bytes.length <= DETAILS_BYTES_MAX) return bytes.toString();
+  // Leaves room for the ellipsis and for a split character at each cut.
+  const kept = DETAILS_BYTES_MAX / 2 - 10;
+  return `${bytes.toString('utf8', 0, kept)}…${bytes.toString('utf8', bytes.length - kept)}`;
 }

@@ -121,11 +121,11 @@ function noticeText(event: NodeEvent): string | undefined {
     case 'warning':
       return event.text;
     case 'clusterConflict':
-      return `${event.node} is of another cluster of this name: ${event.theirs}, ours is ${event.ours}`;
+      return `${event.node} belongs to another cluster with the same name: ${event.theirs}; this cluster is ${event.ours}`;
     case 'clusterDissolved':
-      return `cluster ${event.ours} dissolved into ${event.into}`;
+      return `cluster ${event.ours} is empty and joins cluster ${event.into}`;
     case 'memberReaped':
-      return `${event.member.name} was forgotten after being ${event.member.status} for long`;
+      return `${event.member.name} was reaped after being ${event.member.status} for a long time`;
     case 'stopped':
       return event.reason;
     default:

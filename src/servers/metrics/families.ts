@@ -2,13 +2,21 @@
  * Defines metrics: a name, a description, and a function that reads the value from one snapshot of the node. All values of a scrape are from the
  * same snapshot. A missing value (`undefined` or NaN) makes a metric without samples, not zero.
  */
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
+import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { CertificateTime } from '../../io/tls/certificate-time.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { CumulativeBuckets } from '../../base/histogram.ts';
 import type { EventTally } from './event-tally.ts';
-import type { DiscoveryReading, HttpReading, ManagementReading, SerfRpcReading } from './server-stats.ts';
+import type {
+  DiscoveryReading,
+  HttpReading,
+  LabelledCounts,
+  ManagementReading,
+  SerfRpcReading,
+} from './server-stats.ts';
+import { present } from '../../base/assert.ts';
+import type { ListenerUsage } from '../../model/connection-budget.ts';
 
 /** The snapshot of a scrape. */
 export interface Reading {
@@ -31,6 +39,9 @@ export interface ServerNumbers {
   readonly discovery: DiscoveryReading | undefined;
   readonly http: HttpReading | undefined;
   readonly serfRpc: SerfRpcReading | undefined;
+  readonly failures: LabelledCounts | undefined;
+  readonly reloadFailures: number | undefined;
+  readonly listeners: readonly ListenerUsage[] | undefined;
 }
 
 type Value = number | undefined;
@@ -112,6 +123,20 @@ export class Families {
         for (const [labels, value] of labelled(labelNames, samples(read()))) counter.inc(labels, value);
       },
     });
+  }
+
+  /**
+   * Counters named like a gauge plus `_total`. OpenMetrics names the family of a counter without that suffix, and family names must be unique. So
+   * there these have the type `unknown`, whose family keeps the whole name. The series are the same in both formats.
+   */
+  countersBesideGauge(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
+    const contentType: string = this.#registry.contentType;
+    if (contentType !== Registry.OPENMETRICS_CONTENT_TYPE) {
+      this.counters(name, help, labelNames, samples);
+      return;
+    }
+    this.gauges(name, help, labelNames, samples);
+    Object.assign(present(this.#registry.getSingleMetric(name), 'the metric was registered'), { type: 'unknown' });
   }
 
   /** Always 1; the information is in the labels. */

@@ -30,7 +30,8 @@ export interface PageSources {
 const TEXT = 'text/plain; charset=utf-8';
 const JSON_TYPE = 'application/json';
 const RENEWAL_FAILS =
-  'the certificate of this node ends soon, and is not renewed: its log says why. Once it has ended, other nodes refuse this one';
+  "this node's certificate expires soon and has not been renewed: " +
+  'see its log for the cause. Once it expires, other nodes will reject this node';
 const PATHS: readonly HttpPath[] = [
   '/',
   '/metrics',
@@ -64,7 +65,7 @@ export async function pageOf(path: HttpPath, accept: string, sources: PageSource
       return discoveryPage(sources);
     case '/console':
     case 'other':
-      return notFound('there is nothing here; see /');
+      return notFound('not found; see /');
   }
 }
 
@@ -83,7 +84,7 @@ export function formatFor(accept: string): MetricsFormat {
 }
 
 async function metricsPage(path: HttpPath, accept: string, metrics: MetricsSource | undefined): Promise<Page> {
-  if (metrics === undefined) return notFound('the metrics sink of this node is off (--metrics none)');
+  if (metrics === undefined) return notFound('metrics are disabled on this node (--metrics none)');
   const rendered = path === '/metrics' ? await metrics.render(formatFor(accept)) : await metrics.renderClusterfunk();
   return { status: 200, ...rendered };
 }
@@ -92,7 +93,7 @@ function healthPage({ loop, lease }: PageSources): Page {
   if (lease.isLost)
     return { status: 503, contentType: TEXT, body: 'the node has had no lease for too long (--healthz-lease)\n' };
   if (loop.turns) return { status: 200, contentType: TEXT, body: 'ok\n' };
-  return { status: 503, contentType: TEXT, body: 'the node loop does not turn\n' };
+  return { status: 503, contentType: TEXT, body: 'the node loop is stalled\n' };
 }
 
 /** For callers who may not see more. */

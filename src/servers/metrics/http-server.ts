@@ -3,7 +3,7 @@
  * times a minute at most.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { createServer as createTcpServer, type Server as TcpServer } from 'node:net';
+import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Peer } from '../../model/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -23,6 +23,8 @@ import { LoopWatch } from './loop-watch.ts';
 import type { MetricsSource } from './metrics-source.ts';
 import type { HttpReading } from './server-stats.ts';
 import { ScrapeList, type ScrapeMemory } from './scrape-list.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** Pages of another part of the node at the same port. */
 export interface MorePages {
@@ -38,9 +40,12 @@ export interface HttpServerOptions {
   readonly handle: NodeHandle;
   /** The listen address; port 0 means any free one. */
   readonly endpoint: Endpoint;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
   /** Undefined: `/metrics` returns 404. */
   readonly metrics: MetricsSource | undefined;
   readonly logger: Logger;
+  readonly reportFailure: ReportFailure;
   /** File that keeps the nodes of `/sd` across restarts; default: none. */
   readonly scrapeMemory?: ScrapeMemory | undefined;
   /** Everybody may see all pages unless given. */
@@ -69,7 +74,8 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** Longer than 1.5 usual scrape intervals of 15 s, so that scrapers can reuse their connection. */
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-const CONNECTIONS_MAX = 128;
+/** Node.js starts to answer all pipelined requests at once; one packet can hold thousands. */
+const PIPELINED_MAX = 32;
 const CLOSE_GRACE_MS = 1_000;
 /** Between two log lines about malformed requests; the next one has their number. */
 const GARBAGE_LOG_MS = 10_000;
@@ -91,6 +97,7 @@ class RunningServer implements HttpServer {
   readonly #garbage: GarbageLog;
   readonly #counts: HttpCounts = new HttpCounts();
   readonly #open: Set<Duplex> = new Set();
+  readonly #unanswered: WeakMap<Duplex, number> = new WeakMap();
   #local: Endpoint;
   #closing: Promise<void> | undefined;
 
@@ -114,17 +121,21 @@ class RunningServer implements HttpServer {
       accept: (socket) => this.#server.emit('connection', socket),
       onRefused: () => this.#onGarbage('malformed'),
     });
-    this.#listening = identity === undefined ? this.#server : createTcpServer((socket) => this.#secure.take(socket));
+    const take = (socket: Socket): void => {
+      if (!socket.destroyed) this.#secure.take(socket);
+    };
+    this.#listening = identity === undefined ? this.#server : createTcpServer(take);
     // A server that does not listen checks its time limits only after this event.
     if (identity !== undefined) this.#server.emit('listening');
-    this.#listening.maxConnections = CONNECTIONS_MAX;
+    this.#listening.prependListener('connection', (socket: Socket) => {
+      if (options.admit?.(socket) === false) this.#onGarbage('too-many-connections');
+    });
     this.#server.on('connection', (socket) => {
       this.#open.add(socket);
       socket.once('close', () => this.#open.delete(socket));
     });
     this.#server.on('request', (request, response) => this.#onRequest(request, response));
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket));
-    this.#listening.on('drop', () => this.#onGarbage('too-many-connections'));
     this.#server.on('upgrade', (_request, socket) => this.#refuse(socket, 'upgrade'));
     this.#server.on('connect', (_request, socket) => this.#refuse(socket, 'connect'));
   }
@@ -181,6 +192,7 @@ class RunningServer implements HttpServer {
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
+    if (!this.#admit(request.socket, response)) return;
     const path = knownPath(pathnameOf(request.url ?? '/'));
     const { console } = this.#options;
     const answer = async (): Promise<void> => {
@@ -193,10 +205,26 @@ class RunningServer implements HttpServer {
       send(request, response, page);
     };
     answer().catch((cause: unknown) => {
-      this.#options.logger.log('error', 'httpAnswerFailed', { path, error: String(cause) });
+      this.#options.reportFailure(cause, `${request.method} ${path}`);
       this.#counts.onRequest(path, 500);
-      send(request, response, FAILED);
+      if (response.headersSent) response.destroy();
+      else send(request, response, FAILED);
     });
+  }
+
+  /** Closes a connection that has too many unanswered requests. */
+  #admit(socket: Duplex, response: ServerResponse): boolean {
+    if (socket.destroyed) return false;
+    const count = this.#unanswered.get(socket) ?? 0;
+    if (count >= PIPELINED_MAX) {
+      this.#onGarbage('error');
+      socket.destroy();
+      return false;
+    }
+    this.#unanswered.set(socket, count + 1);
+    response.once('close', () => this.#unanswered.set(socket, (this.#unanswered.get(socket) ?? 1) - 1));
+    response.on('error', (error) => this.#options.reportFailure(error, 'writing an HTTP response'));
+    return true;
   }
 
   async #pageFor(path: HttpPath, { headers, socket }: IncomingMessage): Promise<Page> {
@@ -255,8 +283,12 @@ class GarbageLog {
   }
 }
 
-const NOT_ALLOWED: Page = { status: 405, contentType: 'text/plain; charset=utf-8', body: 'only GET and HEAD\n' };
-const FAILED: Page = { status: 500, contentType: 'text/plain; charset=utf-8', body: 'this page failed\n' };
+const NOT_ALLOWED: Page = {
+  status: 405,
+  contentType: 'text/plain; charset=utf-8',
+  body: 'only GET and HEAD are allowed\n',
+};
+const FAILED: Page = { status: 500, contentType: 'text/plain; charset=utf-8', body: 'failed to render this page\n' };
 
 function isRead(method: string | undefined): boolean {
   return method === 'GET' || method === 'HEAD';

@@ -2,43 +2,60 @@
 import type { Families } from './families.ts';
 
 export function registerKv(families: Families): void {
-  families.gauge('funknode_kv_revision', 'Revision of the store, as applied here.', ({ stats }) => stats.kv.revision);
-  families.gauge('funknode_kv_keys', 'Keys in the store.', ({ stats }) => stats.kv.keys);
-  families.gauge('funknode_kv_bytes', 'Keys and values, with 64 bytes for each key.', ({ stats }) => stats.kv.bytes);
+  families.gauge(
+    'funknode_kv_revision',
+    'Revision of the key-value store as applied on this node.',
+    ({ stats }) => stats.kv.revision,
+  );
+  families.gauge('funknode_kv_keys', 'Number of keys in the store.', ({ stats }) => stats.kv.keys);
+  families.gauge(
+    'funknode_kv_bytes',
+    'Total size of keys and values, including 64 bytes of overhead per key.',
+    ({ stats }) => stats.kv.bytes,
+  );
   families.gauge(
     'funknode_kv_quota_bytes',
-    'What funknode_kv_bytes may become; a write beyond it is refused (--quota-backend-bytes).',
+    'Upper limit of funknode_kv_bytes; writes that would exceed it are rejected (--quota-backend-bytes).',
     ({ stats }) => stats.kv.bytesMax ?? 0,
   );
-  families.gauge('funknode_kv_sessions', 'Sessions of clients; 10,000 at most.', ({ stats }) => stats.kv.sessions);
+  families.gauge(
+    'funknode_kv_sessions',
+    'Number of client sessions; the limit is 10,000.',
+    ({ stats }) => stats.kv.sessions,
+  );
   families.gauge(
     'funknode_kv_requests_waiting',
-    'Requests that were taken here and not answered; beyond 5,000 one is refused.',
+    'Pending requests received by this node; beyond 5,000, new requests are rejected.',
     ({ stats }) => stats.kv.waiting,
   );
   families.counter(
     'funknode_kv_requests_proposed_total',
-    'Requests that went into the log from here, as leader.',
+    'Requests that this node appended to the log as leader.',
     ({ stats }) => stats.kv.proposed,
   );
   families.counter(
     'funknode_kv_batches_proposed_total',
-    'Entries of the log that they went in.',
+    'Log entries into which this node batched requests as leader.',
     ({ stats }) => stats.kv.batches,
   );
-  families.counters('funknode_kv_reads_total', 'Reads served here, by what they rest on.', ['by'], ({ stats }) => [
-    ['quorum', stats.kv.quorumReads],
-    ['lease', stats.kv.leaseReads],
-    ['nothing', stats.kv.staleReads],
-  ]);
+  families.counters(
+    'funknode_kv_reads_total',
+    'Reads served by this node, by how their consistency was ensured.',
+    ['by'],
+    ({ stats }) => [
+      ['quorum', stats.kv.quorumReads],
+      ['lease', stats.kv.leaseReads],
+      ['nothing', stats.kv.staleReads],
+    ],
+  );
   families.counter(
     'funknode_kv_requests_forwarded_total',
-    'Requests that were passed on to another node.',
+    'Requests forwarded to another node.',
     ({ stats }) => stats.kv.forwarded,
   );
   families.counters(
     'funknode_kv_requests_failed_total',
-    'Requests that were refused before anything changed, or of which nobody knows.',
+    'Requests that were rejected without effect, or whose outcome is unknown.',
     ['outcome'],
     ({ stats }) => [
       ['refused', stats.kv.refused],

@@ -80,6 +80,9 @@ export class NodeMetrics implements MetricsSource {
         discovery: servers?.discovery?.(),
         http: servers?.http?.(),
         serfRpc: servers?.serfRpc?.(),
+        failures: servers?.failures?.(),
+        reloadFailures: servers?.reloadFailures?.(),
+        listeners: servers?.listeners?.(),
       },
     };
   }

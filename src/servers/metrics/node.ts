@@ -18,38 +18,39 @@ const ROLES: readonly NodeRole[] = ['Unknown', 'Follower', 'Leader', 'NonVoter',
 const WAITING_REASONS: readonly Waiting['reason'][] = ['quorum', 'members', 'leader', 'conflict', 'shards'];
 
 export function registerNode(families: Families): void {
-  families.info('funknode_build_info', 'What runs here; always 1.', ['version', 'node_version'], ({ version }) => [
+  families.info('funknode_build_info', 'Build information; always 1.', ['version', 'node_version'], ({ version }) => [
     version,
     process.version,
   ]);
   families.info(
     'funknode_node_info',
-    'Which node of which cluster this is; always 1. The cluster id is empty while the node is undecided.',
+    'Node and cluster identity; always 1. The cluster id is empty until the node belongs to a cluster.',
     ['node', 'cluster', 'cluster_id', 'kind'],
     ({ view }) => [view.id, view.clusterName, view.clusterId ?? '', view.kind],
   );
   families.gauge(
     'funknode_node_uptime_seconds',
-    'Since this node was started.',
+    'Time since this node started.',
     ({ nowMs, tally }) => (nowMs - tally.since) / 1_000,
   );
   families.gauge(
     'funknode_node_cluster_created_timestamp_seconds',
-    'When the cluster was created, Unix time.',
+    'Creation time of the cluster, as a Unix timestamp.',
     ({ view }) => (view.clusterCreatedMs === undefined ? undefined : view.clusterCreatedMs / 1_000),
   );
   families.gauge(
     'funknode_node_certificate_end_timestamp_seconds',
-    'When the certificate of this node ends, Unix time. Absent unless the node is secured.',
+    "Expiry time of this node's certificate, as a Unix timestamp. Absent unless the node is secured.",
     ({ certificate }) => certificate && certificate.endsAt / 1_000,
   );
   families.gauge(
     'funknode_node_certificate_overdue',
-    'Whether less than a quarter of the time of this certificate is left, since nothing has renewed it: 1 or 0.',
+    "Whether this node's certificate has less than a quarter of its " +
+      'lifetime left because it was not renewed: 1 or 0.',
     ({ certificate }) => certificate && Number(certificate.isOverdue),
   );
   registerStates(families);
-  families.gauges('funknode_node_role', 'The role of this node: 1 for the one it has.', ['role'], ({ view }) =>
+  families.gauges('funknode_node_role', 'Role of this node: 1 for the current role.', ['role'], ({ view }) =>
     ROLES.map((role) => [role, Number(role === view.role)]),
   );
   families.gauge(
@@ -57,28 +58,29 @@ export function registerNode(families: Families): void {
     'Whether this node holds a lease to serve its shards: 1 or 0.',
     ({ view }) => Number(view.holdsLease),
   );
-  families.gauge('funknode_node_leader_known', 'Whether this node knows who leads: 1 or 0.', ({ view }) =>
+  families.gauge('funknode_node_leader_known', 'Whether this node knows a leader: 1 or 0.', ({ view }) =>
     Number(view.leader !== undefined),
   );
   families.gauges(
     'funknode_node_waiting',
-    'What the node waits for and cannot bring about by itself: 1 for the reason.',
+    'External condition that the node is waiting for: 1 for the current reason.',
     ['reason'],
     ({ view }) => WAITING_REASONS.map((reason) => [reason, Number(view.waiting?.reason === reason)]),
   );
   families.gauge(
     'funknode_node_waiting_seconds',
-    'For how long it has been waiting; 0 when it is not.',
+    'How long the node has been waiting; 0 if it is not waiting.',
     ({ view, nowMs }) => (view.waiting === undefined ? 0 : Math.max(0, nowMs - view.waiting.since) / 1_000),
   );
   families.gauge(
     'funknode_node_other_clusters',
-    "Other clusters of this one's name that gossip knows. Above 0, all but one of them have to stop.",
+    'Other clusters with the same name that are visible in gossip. ' +
+      'If above 0, all but one of the clusters must stop.',
     ({ view }) => otherClusters(view),
   );
   families.gauge(
     'funknode_node_cluster_stopped',
-    "Whether this node's cluster has stopped because another one of its name goes on: 1 or 0.",
+    "Whether this node's cluster has stopped in favor of another cluster with the same name: 1 or 0.",
     ({ view }) => Number(view.members.some(({ name, tags }) => name === view.id && tags.has(TAG_YIELDS))),
   );
   families.counters('funknode_node_events_total', 'Events of this node by kind.', ['kind'], ({ tally }) =>
@@ -94,15 +96,15 @@ function otherClusters({ members, clusterName, clusterId }: NodeView): number {
 }
 
 function registerStates(families: Families): void {
-  families.gauges('funknode_node_state', 'The state of this node: 1 for the one it is in.', ['state'], ({ view }) =>
+  families.gauges('funknode_node_state', 'State of this node: 1 for the current state.', ['state'], ({ view }) =>
     STATES.map((state) => [state, Number(state === view.state)]),
   );
   families.gauge(
     'funknode_node_state_age_seconds',
-    'For how long it has been in this state.',
+    'How long the node has been in its current state.',
     ({ view, nowMs }) => Math.max(0, nowMs - view.stateSince) / 1_000,
   );
-  families.counters('funknode_node_state_entries_total', 'How often each state was entered.', ['state'], ({ tally }) =>
+  families.counters('funknode_node_state_entries_total', 'Times each state was entered.', ['state'], ({ tally }) =>
     Object.entries(tally.stateEntries),
   );
   families.counters('funknode_node_state_seconds_total', 'Time spent in each state.', ['state'], ({ tally, nowMs }) =>

@@ -2,7 +2,7 @@
 import type { Families } from './families.ts';
 
 export function registerPeers(families: Families): void {
-  families.gauge('funknode_peers_links', 'Streams to other nodes that are open.', ({ stats }) => stats.peers.links);
+  families.gauge('funknode_peers_links', 'Open streams to other nodes.', ({ stats }) => stats.peers.links);
   families.counter(
     'funknode_peers_messages_sent_total',
     'Messages sent to peers.',
@@ -26,12 +26,12 @@ export function registerPeers(families: Families): void {
   );
   families.counter(
     'funknode_peers_reconnects_total',
-    'Times a stream to a peer was opened anew, those in vain included.',
+    'Attempts to reopen a stream to a peer, including failed ones.',
     ({ stats }) => stats.peers.reconnects,
   );
   families.counters(
     'funknode_peers_connections_total',
-    'Connections to the Raft port by what became of them.',
+    'Connections to the Raft port by outcome.',
     ['outcome'],
     ({ stats: { peers } }) => [
       ['accepted', peers.connectionsAccepted],

@@ -9,7 +9,7 @@ const AILMENT_VALUES = { none: 0, loop: 1, disk: 2 } as const;
 
 export function registerRaft(families: Families): void {
   families.gauge('funknode_raft_term', 'Current term.', ({ stats }) => stats.raft?.term);
-  families.gauge('funknode_raft_is_leader', 'Whether this node leads: 1 or 0.', ({ stats }) =>
+  families.gauge('funknode_raft_is_leader', 'Whether this node is the leader: 1 or 0.', ({ stats }) =>
     stats.raft === undefined ? undefined : Number(stats.raft.isLeader),
   );
   families.gauge(
@@ -20,37 +20,38 @@ export function registerRaft(families: Families): void {
   families.gauge('funknode_raft_applied_index', 'Last log index applied.', ({ stats }) => stats.raft?.appliedIndex);
   families.gauge(
     'funknode_raft_last_index',
-    'Last log index here, durable or not.',
+    'Last log index on this node, whether or not it is durable.',
     ({ stats }) => stats.raft?.lastIndex,
   );
   families.gauge(
     'funknode_raft_durable_index',
-    'Last log index that is on disk here.',
+    'Last log index that is durable on this node.',
     ({ stats }) => stats.raft?.durableIndex,
   );
   families.gauge(
     'funknode_raft_snapshot_index',
-    'Last log index inside the newest snapshot.',
+    'Last log index included in the latest snapshot.',
     ({ stats }) => stats.raft?.snapshotIndex,
   );
   families.gauge(
     'funknode_raft_log_bytes',
-    'Size of the entries after the snapshot.',
+    'Size of the log entries after the latest snapshot.',
     ({ stats }) => stats.raft?.logBytes,
   );
   families.gauge(
     'funknode_raft_voters',
-    'Voters of the newest configuration known here.',
+    'Voters in the latest configuration known to this node.',
     ({ stats }) => stats.raft?.voters,
   );
   families.gauge(
     'funknode_raft_learners',
-    'Learners of the newest configuration known here.',
+    'Learners in the latest configuration known to this node.',
     ({ stats }) => stats.raft?.learners,
   );
   families.gauge(
     'funknode_raft_ailment',
-    'Why this node should not lead: 0 nothing, 1 its event loop is late, 2 a write of its log is not durable for 5 s.',
+    'Why this node should not be the leader: 0 healthy, 1 its event loop ' +
+      'is lagging, 2 a log write has been stalled for 5 s.',
     ({ stats, view }) => (stats.raft === undefined ? undefined : AILMENT_VALUES[view.ailment ?? 'none']),
   );
   registerElectionsAndTraffic(families);
@@ -59,7 +60,7 @@ export function registerRaft(families: Families): void {
 function registerElectionsAndTraffic(families: Families): void {
   families.counter(
     'funknode_raft_elections_started_total',
-    'Elections that this node began, with those that ended before a vote.',
+    'Elections started by this node, including those that ended before a vote.',
     ({ stats }) => stats.raft?.electionsStarted,
   );
   families.counter(
@@ -69,7 +70,7 @@ function registerElectionsAndTraffic(families: Families): void {
   );
   families.counter(
     'funknode_raft_step_downs_total',
-    'Times this node stopped leading.',
+    'Times this node lost leadership.',
     ({ stats }) => stats.raft?.stepDowns,
   );
   families.counter('funknode_raft_messages_sent_total', 'Raft messages sent.', ({ stats }) => stats.raft?.messagesSent);
@@ -80,22 +81,23 @@ function registerElectionsAndTraffic(families: Families): void {
   );
   families.counter(
     'funknode_raft_messages_dropped_total',
-    'Raft messages refused before they were acted upon.',
+    'Raft messages rejected before processing.',
     ({ stats }) => stats.raft?.messagesDropped,
   );
   families.counter(
     'funknode_raft_proposals_total',
-    'Proposals that this node took as leader.',
+    'Proposals accepted by this node as leader.',
     ({ stats }) => stats.raft?.proposals,
   );
   families.counter(
     'funknode_raft_proposals_refused_total',
-    'Proposals refused here: not leading, too many under way, or no room on the disk.',
+    'Proposals rejected by this node: not the leader, too many pending, or disk full.',
     ({ stats }) => stats.raft?.proposalsRefused,
   );
   families.gauges(
     'funknode_raft_follower_lag_entries',
-    'Entries that a voter or learner is not known to have: all of them while it has not answered this leader. Told by the leader only.',
+    'Log entries that a voter or learner is not known to have; ' +
+      'all entries until it responds to this leader. Reported by the leader only.',
     ['peer'],
     ({ stats }) => boundedEntries(stats.raft?.lag ?? {}, FOLLOWERS_MAX),
   );

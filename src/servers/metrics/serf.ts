@@ -15,12 +15,12 @@ export function registerSerf(families: Families): void {
   families.gauge('funknode_serf_query_clock', 'Lamport time of queries.', ({ stats }) => stats.serf.queryClock);
   families.gauge(
     'funknode_serf_intents_queued',
-    'Join and leave intents that wait to be gossiped; the same as the queue depth of intents.',
+    'Join and leave intents waiting to be gossiped; equal to the depth of the intent queue.',
     ({ stats }) => stats.serf.intentsQueued,
   );
   families.gauges(
     'funknode_serf_queue_depth',
-    'Messages that wait to be gossiped, by queue.',
+    'Messages waiting to be gossiped, by queue.',
     ['queue'],
     ({ stats: { serf } }) => [
       ['intent', serf.intentsQueued],
@@ -30,14 +30,14 @@ export function registerSerf(families: Families): void {
   );
   families.counter(
     'funknode_serf_broadcasts_pruned_total',
-    'Messages that were given up because their queue was too long.',
+    'Messages dropped because their queue was too long.',
     ({ stats }) => stats.serf.broadcastsPruned,
   );
   registerCoordinate(families);
   registerTags(families);
   families.counter(
     'funknode_serf_member_flaps_total',
-    'Members that failed and were back within a minute.',
+    'Members that failed and rejoined within a minute.',
     ({ tally }) => tally.memberFlaps,
   );
 }
@@ -45,32 +45,32 @@ export function registerSerf(families: Families): void {
 function registerTags(families: Families): void {
   families.gauge(
     'funknode_serf_members_tags_incomplete',
-    'Present members that have more tags than are known here: gossip is too small for them, and they are not fetched yet.',
+    'Present members whose tags are too large for gossip and have not been fetched yet.',
     ({ view }) => view.members.filter(({ status, tagsComplete }) => status === 'alive' && !tagsComplete).length,
   );
   families.gauge(
     'funknode_serf_tag_sets_bytes',
-    'Tags of other members that gossip is too small for and that are held here.',
+    "Size of other members' tag sets that are too large for gossip and are stored on this node.",
     ({ stats }) => stats.serf.tags.setBytes,
   );
   families.counter(
     'funknode_serf_tag_sets_fetched_total',
-    'Sets of tags that gossip is too small for and that were fetched.',
+    'Tag sets that were fetched because they are too large for gossip.',
     ({ stats }) => stats.serf.tags.fetched,
   );
   families.counter(
     'funknode_serf_tag_fetches_failed_total',
-    'Requests for a set of tags in vain; they are made again.',
+    'Failed tag set requests; they are retried.',
     ({ stats }) => stats.serf.tags.failed,
   );
   families.counter(
     'funknode_serf_tag_sets_refused_total',
-    'Sets of tags that came and were not what gossip names; failed requests, too.',
+    'Fetched tag sets that did not match their digest in gossip; these also count as failed requests.',
     ({ stats }) => stats.serf.tags.refused,
   );
   families.counter(
     'funknode_serf_tag_sets_answered_total',
-    'Sets of tags that other members were given.',
+    'Tag sets served to other members.',
     ({ stats }) => stats.serf.tags.answered,
   );
 }
@@ -78,27 +78,27 @@ function registerTags(families: Families): void {
 function registerCoordinate(families: Families): void {
   families.gauge(
     'funknode_serf_coordinate_error',
-    'Relative error of the own network coordinate: 1.5 knows nothing, near 0 is settled.',
+    "Relative error of this node's network coordinate: 1.5 means no estimate, and near 0 means converged.",
     ({ stats }) => stats.serf.coordinate?.error,
   );
   families.gauge(
     'funknode_serf_coordinate_adjustment_seconds',
-    'What the own coordinate adds to every estimate, for what distances cannot express.',
+    "Adjustment that this node's coordinate adds to every estimate, for latency that distance cannot model.",
     ({ stats }) => secondsOf(stats.serf.coordinate?.adjustmentMs),
   );
   families.gauge(
     'funknode_serf_coordinate_moved_seconds',
-    'By how much the last sample moved the own coordinate.',
+    "Distance by which the last sample moved this node's coordinate.",
     ({ stats }) => secondsOf(stats.serf.coordinate?.movedMs),
   );
   families.counter(
     'funknode_serf_coordinates_rejected_total',
-    'Acks whose coordinate or round trip could not be true.',
+    'Acks rejected because of an invalid coordinate or round-trip time.',
     ({ stats }) => stats.serf.coordinate?.rejected,
   );
   families.counter(
     'funknode_serf_coordinate_resets_total',
-    'How often the own coordinate became meaningless and began anew.',
+    "Times this node's coordinate became invalid and was reset.",
     ({ stats }) => stats.serf.coordinate?.resets,
   );
 }

@@ -2,6 +2,7 @@
  * Statistics of the servers of a node. Servers do not import each other: `node/` passes functions that read them. A server that does not run is
  * undefined and has no samples.
  */
+import type { ListenerUsage } from '../../model/connection-budget.ts';
 
 export interface ServerStats {
   readonly management?: () => ManagementReading | undefined;
@@ -9,7 +10,13 @@ export interface ServerStats {
   readonly http?: () => HttpReading | undefined;
   /** The Serf agent RPC. */
   readonly serfRpc?: () => SerfRpcReading | undefined;
+  /** Internal errors by entry point. */
+  readonly failures?: () => LabelledCounts;
+  readonly reloadFailures?: () => number;
+  readonly listeners?: () => readonly ListenerUsage[];
 }
+
+export type LabelledCounts = readonly (readonly [label: string, count: number])[];
 
 export interface ManagementReading {
   readonly requests: readonly { readonly method: string; readonly code: string; readonly count: number }[];

@@ -7,16 +7,29 @@ const METHOD_CODES_MAX = 400;
 const REASONS_MAX = 32;
 
 export function registerServices(families: Families): void {
+  families.counters(
+    'funknode_node_internal_errors_total',
+    'Unexpected errors that failed a single request or event. Each is a bug; the log has the stack.',
+    ['entry_point'],
+    ({ servers }) => servers.failures ?? [],
+  );
+  families.counter(
+    'funknode_node_reload_failures_total',
+    'Reloads that rejected changed settings, keys or certificates. ' +
+      'The node keeps the previous ones; the log has the cause.',
+    ({ servers }) => servers.reloadFailures,
+  );
+  registerListeners(families);
   registerManagement(families);
   registerSerfRpc(families);
   families.gauge(
     'funknode_discovery_nodes',
-    'Other nodes of this cluster that mDNS shows now.',
+    'Other nodes of this cluster that are currently visible through mDNS.',
     ({ servers }) => servers.discovery?.found,
   );
   families.counters(
     'funknode_discovery_dropped_total',
-    'mDNS packets and records that were not used.',
+    'mDNS packets and records that were ignored.',
     ['reason'],
     ({ servers }) => boundedEntries(servers.discovery?.dropped ?? {}, REASONS_MAX),
   );
@@ -27,47 +40,65 @@ export function registerServices(families: Families): void {
   );
   families.counters(
     'funknode_http_requests_total',
-    'HTTP requests answered, by known path and status code.',
+    'HTTP requests served, by known path and status code.',
     ['path', 'code'],
     ({ servers }) => (servers.http?.requests ?? []).map(({ path, code, count }) => [path, code, count]),
   );
   families.counters(
     'funknode_http_garbage_total',
-    'Connections to the HTTP port that did not speak HTTP, or were too many.',
+    'Connections to the HTTP port that did not use HTTP or exceeded the connection limit.',
     ['reason'],
     ({ servers }) => boundedEntries(servers.http?.garbage ?? {}, REASONS_MAX),
   );
 }
 
-function registerSerfRpc(families: Families): void {
-  families.gauge(
-    'funknode_serf_rpc_connections',
-    "Open connections to the Serf agent's RPC.",
-    ({ servers }) => servers.serfRpc?.open,
+function registerListeners(families: Families): void {
+  families.gauges('funknode_node_connections', 'Open incoming connections.', ['listener'], ({ servers }) =>
+    (servers.listeners ?? []).map(({ listener, open }) => [listener, open]),
   );
+  families.gauges(
+    'funknode_node_connections_limit',
+    'Maximum number of connections for a listener, given the file descriptor limit.',
+    ['listener'],
+    ({ servers }) => (servers.listeners ?? []).map(({ listener, limit }) => [listener, limit]),
+  );
+  families.counters(
+    'funknode_node_connections_dropped_total',
+    'Connections closed because a listener was full: new ones are refused, idle ones evicted.',
+    ['listener', 'reason'],
+    ({ servers }) =>
+      (servers.listeners ?? []).flatMap(({ listener, refused, evicted }) => [
+        [listener, 'refused', refused] as const,
+        [listener, 'evicted', evicted] as const,
+      ]),
+  );
+}
+
+function registerSerfRpc(families: Families): void {
+  families.gauge('funknode_serf_rpc_connections', 'Open Serf RPC connections.', ({ servers }) => servers.serfRpc?.open);
   families.counter(
     'funknode_serf_rpc_connections_accepted_total',
-    "Connections to the Serf agent's RPC that were accepted.",
+    'Serf RPC connections accepted.',
     ({ servers }) => servers.serfRpc?.accepted,
   );
   families.counter(
     'funknode_serf_rpc_requests_total',
-    "Requests to the Serf agent's RPC.",
+    'Serf RPC requests received.',
     ({ servers }) => servers.serfRpc?.requests,
   );
   families.counter(
     'funknode_serf_rpc_records_lost_total',
-    'Records of event streams and monitors that clients were too slow for.',
+    'Event stream and monitor records dropped because clients read too slowly.',
     ({ servers }) => servers.serfRpc?.recordsLost,
   );
   families.counter(
     'funknode_serf_rpc_wrong_keys_total',
-    "Keys shown to the Serf agent's RPC that were not the one.",
+    'Serf RPC authentication attempts with an invalid key.',
     ({ servers }) => servers.serfRpc?.wrongKeys,
   );
   families.counters(
     'funknode_serf_rpc_connections_cut_total',
-    "Connections to the Serf agent's RPC that were ended by the node.",
+    'Serf RPC connections closed by the node.',
     ['reason'],
     ({ servers }) => boundedEntries(servers.serfRpc?.cut ?? {}, REASONS_MAX),
   );
@@ -76,7 +107,7 @@ function registerSerfRpc(families: Families): void {
 function registerManagement(families: Families): void {
   families.counters(
     'funknode_management_requests_total',
-    'Management calls answered, by full method and status.',
+    'Management calls completed, by full method name and status.',
     ['method', 'code'],
     ({ servers }) =>
       (servers.management?.requests ?? [])
@@ -85,12 +116,12 @@ function registerManagement(families: Families): void {
   );
   families.counter(
     'funknode_management_forwarded_total',
-    'Management calls sent on to the leader.',
+    'Management calls forwarded to the leader.',
     ({ servers }) => servers.management?.forwarded,
   );
   families.gauge(
     'funknode_management_streams',
-    'Open streams: watchers of the node and of its health.',
+    'Open streams that watch the node or its health.',
     ({ servers }) => servers.management?.streams,
   );
   families.gauge(
@@ -98,9 +129,9 @@ function registerManagement(families: Families): void {
     'Open connections to the management port.',
     ({ servers }) => servers.management?.connections,
   );
-  families.counters(
+  families.countersBesideGauge(
     'funknode_management_connections_total',
-    'Connections to the management port by what became of them.',
+    'Connections to the management port by outcome.',
     ['outcome'],
     ({ servers: { management } }) =>
       management === undefined

@@ -2,15 +2,19 @@
 import type { Families } from './families.ts';
 
 export function registerSharding(families: Families): void {
-  families.gauge('funknode_sharding_shards', 'Shards of the cluster.', ({ stats }) => stats.sharding.shardCount);
+  families.gauge(
+    'funknode_sharding_shards',
+    'Number of shards in the cluster.',
+    ({ stats }) => stats.sharding.shardCount,
+  );
   families.gauge(
     'funknode_sharding_shards_owned',
-    'Shards that the active map gives to this node.',
+    'Shards assigned to this node in the active map.',
     ({ stats }) => stats.sharding.shardsOwned,
   );
   families.gauge(
     'funknode_sharding_shards_loading',
-    'Shards that the active map gives to this node and its application is not ready for.',
+    'Shards assigned to this node in the active map for which the application is not ready.',
     ({ stats }) => stats.sharding.shardsLoading,
   );
   families.gauge('funknode_sharding_owners', 'Nodes that own shards in the active map.', ({ view }) =>
@@ -28,12 +32,12 @@ export function registerSharding(families: Families): void {
   );
   families.gauge(
     'funknode_sharding_map_pending',
-    'Whether a proposed map waits to become active: 1 or 0.',
+    'Whether a proposed map is waiting to become active: 1 or 0.',
     ({ view }) => Number(view.pendingVersion !== undefined),
   );
   families.histogram(
     'funknode_sharding_reshard_duration_seconds',
-    'From the first proposal of a change to the map that became active, as seen here.',
+    'Time from the first proposal of a change until its map became active, as observed by this node.',
     ({ tally }) => tally.reshardSeconds,
   );
   registerCoordination(families);
@@ -48,17 +52,17 @@ function registerHandOver(families: Families): void {
   );
   families.counter(
     'funknode_sharding_states_arrived_total',
-    'Shards whose state came here from their last owner.',
+    'Shards whose state this node received from their previous owner.',
     ({ stats }) => stats.sharding.statesArrived,
   );
   families.counter(
     'funknode_sharding_states_delivered_total',
-    'Shards that the application was given with the state of their last owner.',
+    'Shards delivered to the application with the state from their previous owner.',
     ({ stats }) => stats.sharding.statesDelivered,
   );
   families.counter(
     'funknode_sharding_states_dropped_total',
-    'States of shards that were late, too large, or not of the map that moved the shard.',
+    'Shard states that were late, too large, or from a different map than the one that moved the shard.',
     ({ stats }) => stats.sharding.statesDropped,
   );
 }
@@ -76,12 +80,12 @@ function registerCoordination(families: Families): void {
   );
   families.counter(
     'funknode_sharding_proposals_voided_total',
-    'Proposed maps given up for a newer one while this node led.',
+    'Proposed maps superseded by a newer one while this node was the leader.',
     ({ stats }) => stats.sharding.proposalsVoided,
   );
   families.counter(
     'funknode_sharding_shards_moved_total',
-    'Shards that changed their owner while this node led: the sum over all nodes is that of the cluster.',
+    'Shards that changed owner while this node was the leader; sum over all nodes for the cluster total.',
     ({ stats }) => stats.sharding.shardsMoved,
   );
   families.counter(
@@ -96,22 +100,22 @@ function registerCoordination(families: Families): void {
   );
   families.counter(
     'funknode_sharding_renewals_sent_total',
-    'Renewals of its own lease that this node asked for.',
+    'Lease renewals requested by this node.',
     ({ stats }) => stats.sharding.renewalsSent,
   );
   families.counter(
     'funknode_sharding_lease_losses_total',
-    'Times the lease of this node ran out.',
+    "Times this node's lease expired.",
     ({ stats }) => stats.sharding.leaseLosses,
   );
   families.counter(
     'funknode_sharding_holders_gone_total',
-    'Holders whose lease ran out without a word while this node led.',
+    'Lease holders whose lease expired without notice while this node was the leader.',
     ({ stats }) => stats.sharding.holdersGone,
   );
   families.counter(
     'funknode_sharding_acknowledgements_overdue_total',
-    'Holders that did not acknowledge a map in time while this node led.',
+    'Lease holders that did not acknowledge a map in time while this node was the leader.',
     ({ stats }) => stats.sharding.acknowledgementsOverdue,
   );
 }

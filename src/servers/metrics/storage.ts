@@ -18,12 +18,12 @@ export function registerStorage(families: Families): void {
   families.counter('funknode_storage_snapshots_total', 'Snapshots written.', ({ stats }) => stats.storage?.snapshots);
   families.gauge(
     'funknode_storage_room',
-    'Room for the log: 2 enough, 1 low (no further segment can be made), 0 full (no entries are taken).',
+    'Free space for the log: 2 enough, 1 low (no new segment can be created), 0 full (no entries are accepted).',
     ({ stats, view }) => (stats.storage === undefined ? undefined : ROOM_VALUES[view.room]),
   );
   families.histogram(
     'funknode_storage_sync_duration_seconds',
-    'From the write of a batch to its return from fdatasync.',
+    'Time from the write of a batch until fdatasync returns.',
     ({ stats: { storage } }) =>
       storage === undefined
         ? undefined

@@ -6,30 +6,25 @@ import type { Families } from './families.ts';
 const REASONS_MAX = 48;
 
 export function registerSwim(families: Families): void {
-  families.gauges(
-    'funknode_swim_members',
-    'Members by what SWIM believes of them.',
-    ['state'],
-    ({ stats: { swim } }) => [
-      ['alive', swim.membersAlive],
-      ['suspect', swim.membersSuspect],
-      ['dead', swim.membersDead],
-      ['left', swim.membersLeft],
-    ],
-  );
+  families.gauges('funknode_swim_members', 'Members by SWIM state.', ['state'], ({ stats: { swim } }) => [
+    ['alive', swim.membersAlive],
+    ['suspect', swim.membersSuspect],
+    ['dead', swim.membersDead],
+    ['left', swim.membersLeft],
+  ]);
   families.gauge(
     'funknode_swim_health_score',
-    "Lifeguard's local health multiplier: 0 is healthy, more means this node is slow to answer.",
+    "Lifeguard's local health multiplier: 0 is healthy, and higher values mean that this node is slow to respond.",
     ({ stats }) => stats.swim.healthScore,
   );
   families.gauge(
     'funknode_swim_incarnation',
-    'Own incarnation; it rises with every refuted suspicion.',
+    'Incarnation number of this node; it increases with every refuted suspicion.',
     ({ stats }) => stats.swim.incarnation,
   );
   families.gauge(
     'funknode_swim_broadcasts_queued',
-    'News that still waits to be gossiped.',
+    'Updates waiting to be gossiped.',
     ({ stats }) => stats.swim.broadcastsQueued,
   );
   families.gauge(
@@ -37,20 +32,20 @@ export function registerSwim(families: Families): void {
     'Keys in the gossip keyring; 0 when gossip is not encrypted.',
     ({ stats }) => stats.swim.encryptionKeys,
   );
-  families.counter('funknode_swim_probes_total', 'Probe rounds begun.', ({ stats }) => stats.swim.probes);
+  families.counter('funknode_swim_probes_total', 'Probe rounds started.', ({ stats }) => stats.swim.probes);
   families.counter(
     'funknode_swim_probe_failures_total',
-    'Probe rounds that ended without any answer.',
+    'Probe rounds that ended without a response.',
     ({ stats }) => stats.swim.probesFailed,
   );
   families.counter(
     'funknode_swim_indirect_probes_total',
-    'Probes that others were asked to make for us.',
+    'Indirect probes that this node requested from other members.',
     ({ stats }) => stats.swim.indirectProbes,
   );
   families.counter(
     'funknode_swim_suspicions_total',
-    'Members that came under suspicion.',
+    'Times a member became suspect.',
     ({ stats }) => stats.swim.suspicions,
   );
   families.counter(
@@ -58,7 +53,7 @@ export function registerSwim(families: Families): void {
     'Suspicions of this node that it refuted.',
     ({ stats }) => stats.swim.refutations,
   );
-  families.histogram('funknode_swim_probe_seconds', 'Round trips of direct probes.', ({ stats: { swim } }) => ({
+  families.histogram('funknode_swim_probe_seconds', 'Round-trip time of direct probes.', ({ stats: { swim } }) => ({
     sum: swim.roundTrips.sum / 1_000,
     count: swim.roundTrips.count,
     buckets: swim.roundTrips.buckets.map(({ le, count }) => ({ le: le / 1_000, count })),
@@ -69,12 +64,12 @@ export function registerSwim(families: Families): void {
 function registerTransport(families: Families): void {
   families.counter(
     'funknode_swim_push_pulls_total',
-    'Full exchanges of state that this node began.',
+    'Full state syncs (push/pull) started by this node.',
     ({ stats }) => stats.swim.pushPulls,
   );
   families.counter(
     'funknode_swim_push_pull_failures_total',
-    'Full exchanges of state that broke, or that either side refused.',
+    'Full state syncs (push/pull) that failed or were refused by either side.',
     ({ stats }) => stats.swim.pushPullsFailed,
   );
   families.counter(
@@ -100,7 +95,7 @@ function registerTransport(families: Families): void {
   );
   families.counters(
     'funknode_swim_dropped_total',
-    'Gossip that was not understood or not wanted.',
+    'Gossip messages that were malformed or rejected.',
     ['reason'],
     ({ stats }) => boundedEntries(stats.swim.dropped, REASONS_MAX),
   );

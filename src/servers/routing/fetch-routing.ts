@@ -1,60 +1,87 @@
 /** Routing for servers in the style of fetch: a request is served here or by the owner of its shard. */
 import type { IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
 import type { Ownership } from '../../model/shard-map.ts';
-import { endToEnd, type HeaderValues, pairsOf } from './http-headers.ts';
+import { addForwardedFor, endToEnd, flatHeaders, pairsOf, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
-import { type Brought, type RequestHead, servedHeaders, type ShardOf } from './http-routing.ts';
+import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
+import type { RequestBody } from './owner-exchange.ts';
 import { RequestTrace } from './request-trace.ts';
 import { RouteAbandonedError, RouteError } from './route-error.ts';
+import { servedHeaders } from './route-headers.ts';
+import type { Here } from './shard-router.ts';
 
-export interface FetchHost {
-  bring(head: RequestHead): Promise<Brought>;
-  readonly self: string;
+interface FetchCall {
+  readonly request: Request;
+  /** The second argument of the server's call. */
+  readonly connection: unknown;
+}
+
+/** Where servers put the caller's address: our own form, then Deno's, Bun's and that of `@hono/node-server`. */
+interface Connection {
+  readonly remoteAddress?: unknown;
+  readonly remoteAddr?: { readonly hostname?: unknown };
+  readonly requestIP?: (request: Request) => { readonly address?: unknown } | null;
+  readonly incoming?: { readonly socket?: { readonly remoteAddress?: unknown } };
 }
 
 /** Status codes of responses without a body; the constructor of Response refuses one. */
-const BODYLESS: readonly number[] = [101, 204, 205, 304];
+const BODYLESS: readonly number[] = [204, 205, 304];
 /** The caller has closed the connection (nginx's "client closed request"). Nobody receives this response. */
 const GONE = 499;
 
+/** Rejects only with the error of `handle`, which the server or framework turns into its own error page. */
 export async function serveFetch(
-  host: FetchHost,
-  request: Request,
+  { router, bring }: HttpHost,
+  call: FetchCall,
   shardOf: ShardOf<Request>,
   handle: (request: Request, ownership: Ownership | undefined) => Response | Promise<Response>,
 ): Promise<Response> {
-  const head = headOf(request, shardOf);
-  let brought: Brought;
+  const { request } = call;
+  let head: RequestHead;
+  let here: Here | undefined;
   try {
-    brought = await host.bring(head);
+    head = headOf(call, shardOf);
+    const brought = await bring(head);
+    if (brought.kind === 'answered') return responseOf(brought.answer.message, request.method);
+    if (brought.kind === 'here') here = brought;
   } catch (error) {
     if (error instanceof RouteAbandonedError) return new Response(null, { status: GONE });
-    if (!(error instanceof RouteError)) throw error;
-    const { status, headers, body } = httpRefusal(error);
+    const refusal = error instanceof RouteError ? error : router.failures.inForwarding(error, request.method);
+    const { status, headers, body } = httpRefusal(refusal);
     return new Response(body, { status, headers });
   }
-  if (brought.kind === 'answered') return responseOf(brought.answer.message, request.method);
-  const ownership = brought.kind === 'here' ? brought.ownership : undefined;
   try {
-    const response = await RequestTrace.continued(head.header, () => handle(request, ownership));
-    return signed(response, servedHeaders(host.self, ownership));
+    const response = await RequestTrace.continued(head.header, () => handle(request, here?.ownership));
+    return signed(response, servedHeaders(router.self, here?.ownership));
+  } catch (error) {
+    router.failures.inHandler(error, request.method);
+    throw error;
   } finally {
     // The body may still be streaming, but the handler has decided under the fencing token.
-    if (brought.kind === 'here') brought.end();
+    here?.end();
   }
 }
 
-function headOf(request: Request, shardOf: ShardOf<Request>): RequestHead {
+function headOf(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
+  const { request } = call;
   const { pathname, search, host } = new URL(request.url);
-  const headers: HeaderValues = { host, ...endToEnd(request.headers) };
+  const headers = endToEnd(request.headers);
+  headers['host'] ??= host;
+  addForwardedFor(headers, callerAddress(call));
   const source = request.body;
   if (source !== null && headers['content-length'] === undefined) headers['transfer-encoding'] = 'chunked';
-  const body = (): { stream: Readable; trailers: () => [] } => ({
-    stream: Readable.fromWeb(source as NodeReadableStream),
-    trailers: () => [],
-  });
+  // Servers give a GET no body even if it had one, and the owner would wait for it.
+  if (source === null && headers['content-length'] !== '0') delete headers['content-length'];
+  const body = (): RequestBody => {
+    if (request.bodyUsed || source?.locked === true) {
+      const message = 'the body was read before the router got the request; read a clone of the request instead';
+      throw new RouteError('not-forwardable', message);
+    }
+    return { stream: Readable.fromWeb(source as NodeReadableStream), trailers: () => [] };
+  };
   return {
     method: request.method,
     url: `${pathname}${search}`,
@@ -67,19 +94,50 @@ function headOf(request: Request, shardOf: ShardOf<Request>): RequestHead {
   };
 }
 
-function responseOf(message: IncomingMessage, method: string): Response {
-  const status = message.statusCode ?? 502;
-  const headers = new Headers();
-  for (const [name, value] of Object.entries(endToEnd(pairsOf(message.rawHeaders))))
-    for (const one of [value].flat()) headers.append(name, one);
-  const isBodyless = method === 'HEAD' || BODYLESS.includes(status);
-  if (isBodyless) message.resume();
-  const body = isBodyless ? null : (Readable.toWeb(message) as unknown as ReadableStream<Uint8Array>);
-  return new Response(body, { status, statusText: message.statusMessage ?? '', headers });
+function callerAddress({ request, connection }: FetchCall): string | undefined {
+  const given = connection as Connection | null | undefined;
+  const address =
+    given?.remoteAddress ??
+    given?.remoteAddr?.hostname ??
+    given?.requestIP?.(request)?.address ??
+    given?.incoming?.socket?.remoteAddress;
+  return typeof address === 'string' && isIP(address) !== 0 ? address : undefined;
 }
 
-/** A copy, since headers of a Response may be frozen. */
+/** @throws {RangeError} for a status outside 200 to 599, which a Response cannot have. */
+function responseOf(message: IncomingMessage, method: string): Response {
+  const status = message.statusCode ?? 502;
+  const isBodyless = method === 'HEAD' || BODYLESS.includes(status);
+  if (isBodyless) message.resume();
+  try {
+    const headers = new Headers();
+    // A Response has no trailers.
+    for (const [name, value] of flatHeaders(endToEnd(pairsOf(message.rawHeaders))))
+      if (name !== 'trailer') headers.append(name, value);
+    const statusText = reasonPhrase(status, message.statusMessage);
+    return new Response(isBodyless ? null : webStream(message), { status, statusText, headers });
+  } catch (error) {
+    message.destroy();
+    throw error;
+  }
+}
+
+/** Not `Readable.toWeb`: in Node.js 20 it throws an uncaught exception when the stream is cancelled while data arrives. */
+function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
+  const chunks: AsyncIterator<Buffer, undefined> = message[Symbol.asyncIterator]();
+  return new ReadableStream({
+    pull: async (controller) => {
+      const { done, value } = await chunks.next();
+      if (done === true) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: () => void message.destroy(),
+  });
+}
+
+/** A copy, since headers of a Response may be frozen. A network error or a switch of protocols cannot be copied. */
 function signed(response: Response, headers: Readonly<Record<string, string>>): Response {
+  if (response.status < 200 || response.status > 599) return response;
   const all = new Headers(response.headers);
   for (const [name, value] of Object.entries(headers)) all.set(name, value);
   return new Response(response.body, { status: response.status, statusText: response.statusText, headers: all });

@@ -41,10 +41,10 @@ export class FrameReader {
     if (this.#held < HEAD_BYTES) return undefined;
     if ((this.#parts[0] as Buffer).length < HEAD_BYTES) this.#parts = [Buffer.concat(this.#parts)];
     const head = this.#parts[0] as Buffer;
-    if (head[0] !== 0) throw new FrameError('a compressed message came, and none was asked for');
+    if (head[0] !== 0) throw new FrameError('received a compressed message, but compression was not requested');
     const size = head.readUInt32BE(1);
     if (size > this.#messageBytesMax)
-      throw new FrameError(`a message of ${size} bytes came; ${this.#messageBytesMax} are allowed`);
+      throw new FrameError(`received a message of ${size} bytes; the limit is ${this.#messageBytesMax}`);
     const end = HEAD_BYTES + size;
     if (this.#held < end) return undefined;
     const whole = this.#parts.length === 1 ? head : Buffer.concat(this.#parts);

@@ -2,6 +2,7 @@
 import {
   type Metadata,
   type MethodDefinition,
+  type Responder,
   ServerInterceptingCall,
   type ServerInterceptor,
   type ServiceDefinition,
@@ -22,8 +23,14 @@ import type { ShardRouter } from './shard-router.ts';
  * changes.
  */
 export type MethodRoute<Request> =
-  | { shardOf(request: Request, shardCount: number): number }
-  | { shardOfMetadata(metadata: Metadata, shardCount: number): number };
+  | {
+      /** Returns the shard of a call from its only or first message. */
+      shardOf(request: Request, shardCount: number): number;
+    }
+  | {
+      /** Returns the shard of a call from its metadata, without decoding a message. */
+      shardOfMetadata(metadata: Metadata, shardCount: number): number;
+    };
 
 type RequestOf<Method> = Method extends
   | MethodDefinition<infer Request, unknown>
@@ -36,11 +43,25 @@ export type ServiceRoutes<Service extends ServiceDefinition> = {
 };
 
 export interface GrpcRoutingOptions {
-  /** The longest message of a response that is forwarded, in bytes; default 16 MiB. For requests, the limit of the server applies. */
+  /**
+   * The size of the largest response message that is forwarded, in bytes. The server's own limit applies to requests.
+   * Default: 16 MiB.
+   */
   readonly messageBytesMax?: number;
 }
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Removes a fencing token that the caller sent, which {@link servedOwnership} would take for this node's. */
+const UNROUTED: Responder = {
+  start: (next) =>
+    next({
+      onReceiveMetadata: (metadata, pass) => {
+        metadata.remove(HEADER_EPOCH);
+        pass(metadata);
+      },
+    }),
+};
 
 /**
  * ```ts
@@ -71,7 +92,7 @@ export class GrpcRouting implements Disposable {
   get interceptor(): ServerInterceptor {
     return (method, call) => {
       const route = this.#routes.get(method.path);
-      if (route === undefined) return new ServerInterceptingCall(call);
+      if (route === undefined) return new ServerInterceptingCall(call, UNROUTED);
       const host = { router: this.#router, sessions: this.#sessions, messageBytesMax: this.#messageBytesMax };
       return new RoutedCall(host, route, call);
     };
@@ -84,16 +105,17 @@ export class GrpcRouting implements Disposable {
 
   /** The definition to add to the server in place of `service`: messages of routed methods are decoded only on the node that serves them. */
   service<Service extends ServiceDefinition>(service: Service, routes: ServiceRoutes<Service>): Service {
-    const unknown = Object.keys(routes).find((name) => !(name in service));
+    const unknown = Object.keys(routes).find((name) => !Object.hasOwn(service, name));
     if (unknown !== undefined)
       throw new InvalidArgumentError(
         `routes.${unknown}: the service has no such method; it has ${Object.keys(service).join(', ')}`,
       );
     const methods = Object.entries(service).map(([name, method]) => {
-      const route: MethodRoute<unknown> | undefined = routes[name];
+      const route: MethodRoute<unknown> | undefined = Object.hasOwn(routes, name) ? routes[name] : undefined;
       if (route === undefined) return [name, method];
       this.#routes.set(method.path, {
         path: method.path,
+        requestStream: method.requestStream,
         responseStream: method.responseStream,
         decode: method.requestDeserialize,
         route,

@@ -1,4 +1,5 @@
 /** Headers that a router forwards: all except hop-by-hop headers (RFC 9110, 7.6.1). */
+import { STATUS_CODES } from 'node:http';
 
 export type HeaderValues = Record<string, string | string[]>;
 
@@ -13,24 +14,66 @@ const HOP_BY_HOP: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** By lower-case name, repeated ones as lists, without hop-by-hop headers and those that `Connection` names. */
+/**
+ * By lower-case name, repeated ones as lists, without hop-by-hop headers and those that `Connection` names. The object has no prototype, because
+ * `constructor` and `__proto__` are valid header names.
+ */
 export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues {
   const pairs = [...raw].map(([name, value]) => [name.toLowerCase(), value] as const);
   const named = pairs
     .filter(([name]) => name === 'connection')
     .flatMap(([, value]) => value.split(',').map((token) => token.trim().toLowerCase()));
   const dropped = new Set(named);
-  const kept: HeaderValues = {};
+  const kept = Object.create(null) as HeaderValues;
   for (const [name, value] of pairs) {
     if (HOP_BY_HOP.has(name) || dropped.has(name)) continue;
     const held = kept[name];
     if (held === undefined) kept[name] = value;
-    else kept[name] = typeof held === 'string' ? [held, value] : [...held, value];
+    else if (typeof held === 'string') kept[name] = [held, value];
+    else held.push(value);
+  }
+  const length = kept['content-length'];
+  if (length !== undefined) {
+    // It goes last: Node.js re-encodes a `Content-Disposition` that follows it, and throws if that is not UTF-8.
+    delete kept['content-length'];
+    kept['content-length'] = length;
   }
   return kept;
 }
 
-/** `rawHeaders` and `rawTrailers` of Node: names and values in turn. */
-export function* pairsOf(raw: readonly string[]): Generator<readonly [string, string]> {
-  for (let at = 0; at + 1 < raw.length; at += 2) yield [raw[at] as string, raw[at + 1] as string];
+/** Appends the caller's address. An unknown one is written as `unknown`, so that the last entry is never one that the caller chose. */
+export function addForwardedFor(headers: HeaderValues, address: string | undefined): void {
+  headers['x-forwarded-for'] = [headers['x-forwarded-for'] ?? [], address ?? 'unknown'].flat().join(', ');
+}
+
+/** Pairs of name and value from Node's `rawHeaders` or `rawTrailers`. */
+export function pairsOf(raw: readonly string[]): [string, string][] {
+  const pairs: [string, string][] = [];
+  for (let at = 0; at + 1 < raw.length; at += 2) pairs.push([raw[at] as string, raw[at + 1] as string]);
+  return pairs;
+}
+
+/** One pair for each value. */
+export function flatHeaders(headers: Readonly<HeaderValues>): [string, string][] {
+  return Object.entries(headers).flatMap(([name, values]) =>
+    [values].flat().map((value): [string, string] => [name, value]),
+  );
+}
+
+/** Node.js parses reason phrases with control characters, but refuses to send them. */
+export function reasonPhrase(status: number, received?: string): string {
+  return received !== undefined && /^[\t\x20-\x7e\x80-\xff]*$/.test(received) ? received : (STATUS_CODES[status] ?? '');
+}
+
+/** The status line and headers of a response, for writing to a socket. */
+export function formatHead(
+  status: number,
+  phrase: string | undefined,
+  headers: readonly (readonly [string, string])[],
+): Buffer {
+  return Buffer.from(`HTTP/1.1 ${status} ${reasonPhrase(status, phrase)}\r\n${formatFields(headers)}\r\n`, 'latin1');
+}
+
+export function formatFields(fields: readonly (readonly [string, string])[]): string {
+  return fields.map(([name, value]) => `${name}: ${value}\r\n`).join('');
 }

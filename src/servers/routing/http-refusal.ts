@@ -15,12 +15,18 @@ const STATUS: Readonly<Partial<Record<RouteReason, number>>> = {
   'too-many-hops': 508,
   broken: 502,
   timeout: 504,
+  'handler-failed': 500,
+  'not-forwardable': 502,
 };
 /** Seconds. A hand-over of a shard takes a fraction of a second, and a lease ends after about one. */
 const RETRY_AFTER = '1';
 
+export function statusOfRefusal(reason: RouteReason): number {
+  return STATUS[reason] ?? 503;
+}
+
 export function httpRefusal(error: RouteError): HttpRefusal {
-  const status = STATUS[error.reason] ?? 503;
+  const status = statusOfRefusal(error.reason);
   const body = JSON.stringify({ code: error.code, reason: error.reason, message: error.message });
   const headers: Record<string, string> = {
     ...refusalHeaders(error),

@@ -1,20 +1,20 @@
 /** Routing for HTTP/1.1: a handler for `http` servers, one for their upgrades (WebSocket), and one in the style of fetch. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import type { Duplex, Readable } from 'node:stream';
+import type { Duplex } from 'node:stream';
+import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../handle/checked-methods.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { serveFetch } from './fetch-routing.ts';
-import { endToEnd, pairsOf, type HeaderValues } from './http-headers.ts';
-import { httpRefusal } from './http-refusal.ts';
+import { serveRequest } from './handler-routing.ts';
+import type { HeaderValues } from './http-headers.ts';
+import { statusOfRefusal } from './http-refusal.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { askOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
-import type { Away } from './route-decision.ts';
-import { isForAnotherNode, RouteAbandonedError, RouteError } from './route-error.ts';
+import { type Away, synchronous } from './route-decision.ts';
+import { isForAnotherNode, RouteAbandonedError } from './route-error.ts';
 import {
-  HEADER_EPOCH,
   HEADER_HOPS,
   HEADER_MAP,
-  HEADER_OWNER,
   HEADER_REDIRECT,
   HEADER_SHARD,
   type HeaderReader,
@@ -22,7 +22,7 @@ import {
   readRouteRequest,
 } from './route-headers.ts';
 import { httpEnd, pathOf, RequestTrace } from './request-trace.ts';
-import { HTTP_ARGUMENTS } from './routing-arguments.ts';
+import { HTTP_ARGUMENTS, HTTP_OPTIONS } from './routing-arguments.ts';
 import {
   type Here,
   OwnerUnreachableError,
@@ -40,13 +40,25 @@ import { serveUpgrade } from './upgrade-routing.ts';
 export type ShardOf<Request> = (request: Request, shardCount: number) => number | undefined;
 
 export interface HttpRoutingOptions {
-  /** How long an owner may take until its response begins, in milliseconds; default 60,000. */
+  /**
+   * How long an owner may take to start its response, or to accept more of the request body, in milliseconds. Time
+   * spent waiting for the caller's body does not count. Default: 60,000.
+   */
   readonly answerTimeoutMs?: number;
-  /** Label of a request in metrics, from a small fixed set; default: its HTTP method. */
+  /**
+   * The maximum number of concurrent requests and tunnels that are forwarded to one owner. Further ones are rejected
+   * with 503. Default: 10,000.
+   */
+  readonly forwardedMax?: number;
+  /** Returns a request's label in metrics, which must come from a small fixed set. Default: the HTTP method. */
   readonly methodOf?: (request: { readonly method: string; readonly url: string }) => string;
 }
 
 const ANSWER_TIMEOUT_MS = 60_000;
+/** Each takes a connection, and Linux has about 28,000 ephemeral ports for one destination. */
+const FORWARDED_MAX = 10_000;
+/** A timer with a longer delay fires at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Method, URL and headers of a request, independent of the kind of server. */
 export interface RequestHead {
@@ -60,6 +72,14 @@ export interface RequestHead {
   readonly signal: AbortSignal;
   /** Value of the header `Upgrade`. */
   readonly upgrade: string | undefined;
+  /** As in {@link OwnerRequest}. */
+  readonly onInformation?: OwnerRequest['onInformation'];
+}
+
+/** What each kind of server needs from {@link HttpRouting}. */
+export interface HttpHost {
+  readonly router: ShardRouter;
+  bring(head: RequestHead): Promise<Brought>;
 }
 
 /** `here`: this node serves it. `unrouted`: it belongs to no shard. `answered`: the response of its owner has begun. */
@@ -71,7 +91,8 @@ export type Brought =
 /**
  * ```ts
  * const routing = new HttpRouting(new ShardRouter(node, { service: 'shop' }));
- * const shardOf = (request, count) => shardOfString(new URL(request.url, 'http://shop').pathname, count);
+ * const userOf = ({ url }) => decodeURIComponent(new URL(url, 'http://shop').pathname.split('/')[2] ?? ''); // /users/<id>/...
+ * const shardOf = (request, count) => shardOfString(userOf(request), count);
  * createServer(routing.handler(shardOf, (request, response, ownership) => response.end('served'))).listen(8080);
  * ```
  */
@@ -81,14 +102,17 @@ export class HttpRouting implements Disposable {
   }
 
   readonly #router: ShardRouter;
+  readonly #host: HttpHost;
   readonly #agents: OwnerAgents;
   readonly #options: HttpRoutingOptions;
   /** Functions that close the upgraded connections. */
   readonly #upgraded: Set<() => void> = new Set();
 
   constructor(router: ShardRouter, options: HttpRoutingOptions = {}) {
+    checkCall(HTTP_OPTIONS, options);
     this.#router = router;
-    this.#agents = new OwnerAgents(router);
+    this.#host = { router, bring: (head) => this.bring(head) };
+    this.#agents = new OwnerAgents(router, options.forwardedMax ?? FORWARDED_MAX);
     this.#options = options;
   }
 
@@ -99,13 +123,15 @@ export class HttpRouting implements Disposable {
 
   /**
    * A listener for `createServer`. `handle` is called for requests that this node serves, with the fencing token; without it for requests of no
-   * shard.
+   * shard. If it throws or rejects, that request fails with 500.
    */
   handler(
     shardOf: ShardOf<IncomingMessage>,
     handle: (request: IncomingMessage, response: ServerResponse, ownership: Ownership | undefined) => void,
   ): RequestListener {
-    return (request, response) => void this.#serve(shardOf, handle, request, response);
+    // An Express or Connect application would take the ownership for its `next` callback, and call it.
+    const serve: typeof handle = 'use' in handle ? (request, response) => handle(request, response, undefined) : handle;
+    return (request, response) => void serveRequest(this.#host, { request, response }, shardOf, serve);
   }
 
   /** A listener for the event `upgrade` of a server. Connections to other owners are tunnelled until either side closes. */
@@ -113,24 +139,19 @@ export class HttpRouting implements Disposable {
     shardOf: ShardOf<IncomingMessage>,
     handle: (request: IncomingMessage, socket: Duplex, head: Buffer, ownership: Ownership | undefined) => void,
   ): (request: IncomingMessage, socket: Duplex, head: Buffer) => void {
-    const bring = (head: RequestHead): Promise<Brought> => this.bring(head);
-    const onEndpointGone = (listener: (address: string) => void): (() => void) => this.#router.onEndpointGone(listener);
-    return (request, socket, head) =>
-      void serveUpgrade(
-        { bring, onEndpointGone, upgraded: this.#upgraded },
-        { request, socket, head },
-        shardOf,
-        handle,
-      );
+    const host = { ...this.#host, upgraded: this.#upgraded };
+    return (request, socket, head) => void serveUpgrade(host, { request, socket, head }, shardOf, handle);
   }
 
-  /** The same for servers in the style of fetch. Never rejects, unless `handle` does. */
+  /**
+   * The same for servers in the style of fetch. Never rejects, unless `handle` does. `connection` gives the caller's address for `X-Forwarded-For`:
+   * `{ remoteAddress }`, or the second argument that Deno, Bun or `@hono/node-server` pass to a handler.
+   */
   fetch(
     shardOf: ShardOf<Request>,
     handle: (request: Request, ownership: Ownership | undefined) => Response | Promise<Response>,
-  ): (request: Request) => Promise<Response> {
-    const bring = (head: RequestHead): Promise<Brought> => this.bring(head);
-    return (request) => serveFetch({ bring, self: this.#router.self }, request, shardOf, handle);
+  ): (request: Request, connection?: unknown) => Promise<Response> {
+    return (request, connection) => serveFetch(this.#host, { request, connection }, shardOf, handle);
   }
 
   /** Aborts requests that are being forwarded to owners. The router stays open. */
@@ -148,13 +169,15 @@ export class HttpRouting implements Disposable {
    * RouteAbandonedError.
    */
   async bring(head: RequestHead): Promise<Brought> {
-    const ask = this.#ask(head);
+    let ask: RouteAsk | undefined;
     try {
+      ask = this.#ask(head);
       return await this.#bring(head, ask);
     } catch (error) {
-      if (error instanceof RouteError) this.#router.counts.onRefused(error.reason, error.destination);
-      ask.trace?.ends({ error: error instanceof RouteError ? error.reason : 'abandoned' });
-      throw error;
+      const refusal =
+        error instanceof RouteAbandonedError ? undefined : this.#router.failures.inForwarding(error, head.method);
+      ask?.trace?.ends({ error: refusal?.reason ?? 'abandoned' });
+      throw refusal ?? error;
     }
   }
 
@@ -168,10 +191,13 @@ export class HttpRouting implements Disposable {
       if (placed.kind === 'here') return placed;
       trace?.isSentTo(placed.endpoint, placed);
       try {
-        const send = (): Promise<OwnerAnswer> => askOwner(router, placed, this.#forwarded(head, placed, trace));
+        const send = (): Promise<OwnerAnswer> =>
+          askOwner(router, this.#agents, placed, this.#forwarded(head, placed, trace));
         const answer = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeAnswerOf(answer.message);
-        if (!isForAnotherNode(reason) || head.body !== undefined) {
+        // The header alone is no proof: an application may have copied it from another response.
+        const isRefused = isForAnotherNode(reason) && answer.message.statusCode === statusOfRefusal(reason);
+        if (!isRefused || head.body !== undefined) {
           router.onAway(ask, placed);
           if (trace !== undefined) endWith(answer, trace);
           return { kind: 'answered', away: placed, answer };
@@ -191,10 +217,10 @@ export class HttpRouting implements Disposable {
 
   #ask(head: RequestHead): RouteAsk {
     const { hops, map, wantsRedirect } = readRouteRequest(head.header);
-    const method = this.#options.methodOf?.(head) ?? head.method;
+    const method = this.#label(head);
     return {
       // NaN is refused as a bad key: a request that had a shard before must still have one when the number of shards changes.
-      shardOf: (count) => head.shardOf(count) ?? Number.NaN,
+      shardOf: (count) => synchronous(head.shardOf(count)) ?? Number.NaN,
       hops,
       map,
       wantsRedirect,
@@ -209,16 +235,35 @@ export class HttpRouting implements Disposable {
     };
   }
 
+  /** A label is no reason to fail a request. */
+  #label(head: RequestHead): string {
+    try {
+      return String(this.#options.methodOf?.(head) ?? head.method);
+    } catch (error) {
+      this.#router.failures.report(error, 'methodOf');
+      return head.method;
+    }
+  }
+
   #forwarded(head: RequestHead, away: Away, trace: RequestTrace | undefined): OwnerRequest {
     const hops = readRouteRequest(head.header).hops;
-    const { [HEADER_REDIRECT]: _redirect, ...rest } = head.headers;
-    const headers: HeaderValues = {
-      ...rest,
+    const routing = {
       [HEADER_SHARD]: String(away.shard),
       [HEADER_HOPS]: String(hops + 1),
       [HEADER_MAP]: String(away.map),
-      ...(head.upgrade === undefined ? {} : { connection: 'Upgrade', upgrade: head.upgrade }),
     };
+    // These come first, because a server ignores headers beyond its `maxHeadersCount`, and they replace the caller's.
+    const headers = Object.assign(Object.create(null) as HeaderValues, routing, head.headers, routing);
+    delete headers[HEADER_REDIRECT];
+    // The server of this node has already answered it.
+    delete headers['expect'];
+    // Only a chunked body has trailers; Node.js throws for the header on any other request.
+    if (headers['transfer-encoding'] === undefined) delete headers['trailer'];
+    // A server uses the first, and Node.js refuses to send more.
+    if (Array.isArray(headers['host'])) headers['host'] = headers['host'][0] as string;
+    // A response to HEAD is complete with its headers, while its handler may occupy the connection for good.
+    if (head.method === 'HEAD') headers['connection'] = 'close';
+    if (head.upgrade !== undefined) Object.assign(headers, { connection: 'Upgrade', upgrade: head.upgrade });
     trace?.writeTo((name, value) => {
       headers[name] = value;
     });
@@ -227,88 +272,12 @@ export class HttpRouting implements Disposable {
       path: head.url,
       headers,
       body: head.body,
-      answerTimeoutMs: this.#options.answerTimeoutMs ?? ANSWER_TIMEOUT_MS,
+      answerTimeoutMs: Math.min(this.#options.answerTimeoutMs ?? ANSWER_TIMEOUT_MS, TIMER_MS_MAX),
       signal: head.signal,
       agent: head.upgrade === undefined ? this.#agents.agentOf(away.endpoint) : false,
+      onInformation: head.onInformation,
     };
   }
-
-  async #serve(
-    shardOf: ShardOf<IncomingMessage>,
-    handle: (request: IncomingMessage, response: ServerResponse, ownership: Ownership | undefined) => void,
-    request: IncomingMessage,
-    response: ServerResponse,
-  ): Promise<void> {
-    const gone = new AbortController();
-    response.once('close', () => gone.abort());
-    try {
-      const head = headOf(request, shardOf, gone.signal);
-      const brought = await this.bring(head);
-      if (brought.kind === 'answered') relay(brought.answer.message, response);
-      else {
-        const ownership = brought.kind === 'here' ? brought.ownership : undefined;
-        if (brought.kind === 'here') {
-          response.once('close', brought.end);
-          if (response.destroyed) brought.end();
-        }
-        for (const [name, value] of Object.entries(servedHeaders(this.#router.self, ownership)))
-          response.setHeader(name, value);
-        RequestTrace.continued(head.header, () => handle(request, response, ownership));
-      }
-    } catch (error) {
-      if (error instanceof RouteAbandonedError) return;
-      if (!(error instanceof RouteError)) throw error;
-      const refusal = httpRefusal(error);
-      // The rest of the body is not read, so the connection cannot be reused.
-      if (!request.complete) response.setHeader('connection', 'close');
-      response.writeHead(refusal.status, refusal.headers).end(refusal.body);
-    }
-  }
-}
-
-/** Headers of every response by an owner. */
-export function servedHeaders(self: string, ownership: Ownership | undefined): Record<string, string> {
-  const owner = { [HEADER_OWNER]: self };
-  return ownership === undefined ? owner : { ...owner, [HEADER_EPOCH]: String(ownership.epoch) };
-}
-
-/** From a request of an `http` server. */
-export function headOf(request: IncomingMessage, shardOf: ShardOf<IncomingMessage>, signal: AbortSignal): RequestHead {
-  const { method = 'GET', url = '/', rawHeaders, headers } = request;
-  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
-  const kept = endToEnd(pairsOf(rawHeaders));
-  // The server of Node.js has already answered it.
-  delete kept['expect'];
-  const from = request.socket.remoteAddress;
-  if (from !== undefined) kept['x-forwarded-for'] = [kept['x-forwarded-for'] ?? [], from].flat().join(', ');
-  if (hasBody && kept['content-length'] === undefined) kept['transfer-encoding'] = 'chunked';
-  const body = (): { stream: Readable; trailers: () => [string, string][] } => ({
-    stream: request,
-    trailers: () => [...pairsOf(request.rawTrailers)].map(([name, value]) => [name, value]),
-  });
-  return {
-    method,
-    url,
-    header: (name) => headers[name]?.toString(),
-    headers: kept,
-    shardOf: (count) => shardOf(request, count),
-    body: hasBody ? body : undefined,
-    signal,
-    upgrade: headers.upgrade,
-  };
-}
-
-function relay(answer: IncomingMessage, response: ServerResponse): void {
-  response.writeHead(answer.statusCode ?? 502, answer.statusMessage, endToEnd(pairsOf(answer.rawHeaders)));
-  answer.once('end', () => {
-    const trailers = [...pairsOf(answer.rawTrailers)];
-    if (trailers.length > 0) response.addTrailers(trailers.map(([name, value]) => [name, value] as [string, string]));
-    response.end();
-  });
-  // A truncated response must not look complete.
-  answer.once('error', () => response.destroy());
-  answer.once('aborted', () => response.destroy());
-  answer.pipe(response, { end: false });
 }
 
 function endWith({ kind, message }: OwnerAnswer, trace: RequestTrace): void {
@@ -323,7 +292,7 @@ function routeAnswerOf(message: IncomingMessage): ReturnType<typeof readRouteAns
 
 function isOfNoShard(head: RequestHead, shardCount: number): boolean {
   try {
-    return head.shardOf(shardCount) === undefined;
+    return synchronous(head.shardOf(shardCount)) === undefined;
   } catch {
     // The key is invalid, or there is no shard map yet: `place` reports which.
     return false;

@@ -1,22 +1,32 @@
 /** Keep-alive HTTP/1.1 connections to the owners of shards: one pool for each endpoint, closed when the endpoint is no longer published. */
 import { Agent as PlainAgent } from 'node:http';
-import { Agent as TlsAgent } from 'node:https';
+import { Agent as TlsAgent, type RequestOptions } from 'node:https';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { GRACE_MS } from './owner-connections.ts';
+import { RouteError } from './route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /** Shorter than the 5 s after which Node's servers close an idle connection, so that no request is sent into a closing one. */
 const IDLE_MS = 2_000;
-/** Concurrent requests to one owner; more wait in the pool. */
-const SOCKETS_MAX = 1_024;
+
+/** The server name follows the caller's `Host`, which must not choose the pool: callers could then open any number of pools. */
+class SharedTlsAgent extends TlsAgent {
+  override getName(options: RequestOptions = {}): string {
+    return super.getName({ ...options, servername: '' });
+  }
+}
 
 export class OwnerAgents implements Disposable {
   readonly #router: ShardRouter;
   readonly #agents: Map<string, PlainAgent> = new Map();
   readonly #leaving: Set<PlainAgent> = new Set();
+  readonly #forwarded: Map<string, number> = new Map();
+  readonly #forwardedMax: number;
   readonly #unsubscribe: () => void;
 
-  constructor(router: ShardRouter) {
+  /** `forwardedMax`: concurrent requests and tunnels to one owner. */
+  constructor(router: ShardRouter, forwardedMax: number) {
+    this.#forwardedMax = forwardedMax;
     this.#router = router;
     this.#unsubscribe = router.onEndpointGone((address) => this.#onGone(address));
   }
@@ -29,14 +39,30 @@ export class OwnerAgents implements Disposable {
     );
   }
 
+  /** Counts a request to an owner until the returned function is called, once. @throws {RouteError} when the owner has too many. */
+  reserve(owner: string): () => void {
+    const count = this.#forwarded.get(owner) ?? 0;
+    if (count >= this.#forwardedMax) {
+      const message = `${count} requests are already being forwarded to ${owner} (forwardedMax)`;
+      throw new RouteError('queue-full', message, { destination: owner });
+    }
+    this.#forwarded.set(owner, count + 1);
+    return () => {
+      const left = (this.#forwarded.get(owner) ?? 0) - 1;
+      if (left > 0) this.#forwarded.set(owner, left);
+      else this.#forwarded.delete(owner);
+    };
+  }
+
   agentOf(endpoint: Endpoint): PlainAgent {
     const address = formatEndpoint(endpoint);
     const held = this.#agents.get(address);
     if (held !== undefined) return held;
     const { tls } = this.#router;
-    const options = { keepAlive: true, timeout: IDLE_MS, maxSockets: SOCKETS_MAX };
+    // No `maxSockets`: the agent would queue requests without a limit or timeout. `reserve` refuses them instead.
+    const options = { keepAlive: true, timeout: IDLE_MS };
     // TLS settings come with each request, since settings of the agent would take precedence over renewed ones.
-    const agent = tls === undefined ? new PlainAgent(options) : new TlsAgent(options);
+    const agent = tls === undefined ? new PlainAgent(options) : new SharedTlsAgent(options);
     this.#agents.set(address, agent);
     return agent;
   }

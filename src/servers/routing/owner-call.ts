@@ -7,8 +7,10 @@ export interface OwnerCallEvents {
   metadata(metadata: Metadata): void;
   /** Call `taken` when the next message can be accepted. */
   message(bytes: Buffer, taken: () => void): void;
-  /** The last event. */
+  /** The last event of the call. */
   ended(end: OwnerCallEnd): void;
+  /** The stream is closed; `reset` if this side has reset it. */
+  closed?(how: 'closed' | 'reset'): void;
 }
 
 export interface OwnerCallEnd {
@@ -36,7 +38,7 @@ const TRANSPORT_HEADERS: readonly string[] = [
   'grpc-accept-encoding',
   'grpc-status',
   'grpc-message',
-  'date',
+  'content-length',
 ];
 /** The header `grpc-timeout` has at most eight digits. */
 const TIMEOUT_DIGITS_MAX = 99_999_999;
@@ -48,6 +50,7 @@ export class OwnerCall {
   #hasMetadata = false;
   #hasBody = false;
   #isOver = false;
+  #isReset = false;
   /** Messages that the caller has not accepted yet. */
   #untaken = 0;
   #trailers: IncomingHttpHeaders | undefined;
@@ -68,7 +71,11 @@ export class OwnerCall {
     });
     // The event `close` follows, with the reason.
     this.#stream.on('error', () => undefined);
-    this.#stream.on('close', () => this.#onClose(session));
+    this.#stream.on('close', () => {
+      // Node.js resets a stream itself, too, when a response exceeds its limits.
+      events.closed?.(this.#isReset || this.#stream.rstCode !== constants.NGHTTP2_NO_ERROR ? 'reset' : 'closed');
+      this.#onClose(session);
+    });
   }
 
   /** Calls `sent` when the next message can be sent. */
@@ -82,10 +89,18 @@ export class OwnerCall {
     if (!this.#stream.destroyed) this.#stream.end();
   }
 
-  /** Ends the call without an event. */
+  /** Ends the call without the event `ended`. */
   cancel(): void {
+    if (this.#isOver) return;
     this.#isOver = true;
+    this.#reset();
+  }
+
+  #reset(): void {
+    this.#isReset ||= !this.#stream.closed;
     this.#stream.close(constants.NGHTTP2_CANCEL);
+    // A stream with unread data would never be closed.
+    this.#stream.resume();
   }
 
   #onHeaders(headers: IncomingHttpHeaders & { readonly ':status'?: number | undefined }): void {
@@ -127,7 +142,7 @@ export class OwnerCall {
     const trailers = this.#trailers;
     if (trailers === undefined || !this.#hasBody || this.#isOver) return;
     if (this.#frames.isInside) {
-      const details = 'the answer ended inside a message';
+      const details = 'the response ended in the middle of a message';
       this.#end({ status: statusOf(Status.INTERNAL, details), how: 'answered', isBare: !this.#hasMetadata });
       return;
     }
@@ -148,16 +163,22 @@ export class OwnerCall {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#events.ended(end);
-    // A stream that both sides have ended closes by itself. Node.js ends a connection with more than some 1,000 resets.
+    // A stream that both sides have ended closes by itself, and each reset takes capacity from the connection.
     const isEnded = this.#hasBody && this.#stream.writableEnded;
-    if (!isEnded && !this.#stream.destroyed) this.#stream.close(constants.NGHTTP2_CANCEL);
+    if (!isEnded && !this.#stream.destroyed) this.#reset();
   }
 }
 
 function headersOf(request: OwnerCallRequest): Record<string, string | number | string[]> {
   const timeout = request.timeoutMs === undefined ? {} : { 'grpc-timeout': timeoutText(request.timeoutMs) };
+  const metadata = trimmed(request.metadata).toHttp2Headers() as Record<string, string[]>;
+  // The length changes when a message is decompressed, and Node.js refuses to send the other header.
+  const { 'content-length': _length, 'http2-settings': _settings, ...forwarded } = metadata;
+  // `toHttp2Headers` loses this key.
+  const lost = request.metadata.get('__proto__').map((value) => String(value).trim());
   return {
-    ...(request.metadata.toHttp2Headers() as Record<string, string[]>),
+    ...forwarded,
+    ...(lost.length > 0 && { ['__proto__']: lost }),
     ...timeout,
     ':method': 'POST',
     ':scheme': request.scheme,
@@ -179,6 +200,13 @@ function timeoutText(ms: number): string {
 function metadataOf(headers: IncomingHttpHeaders): Metadata {
   const metadata = GrpcMetadata.fromHttp2Headers(headers);
   for (const name of TRANSPORT_HEADERS) metadata.remove(name);
+  return trimmed(metadata);
+}
+
+/** Node.js joins repeated headers with `, `. After an empty one the value ends in a space, and HTTP/2 drops or refuses such a header. */
+function trimmed(metadata: Metadata): Metadata {
+  for (const [name, [value, ...others]] of Object.entries(metadata.toJSON()))
+    if (typeof value === 'string' && others.length === 0 && value !== value.trim()) metadata.set(name, value.trim());
   return metadata;
 }
 
@@ -186,7 +214,7 @@ function statusOfTrailers(trailers: IncomingHttpHeaders): StatusObject {
   const code = Number(trailers['grpc-status']);
   const text = String(trailers['grpc-message'] ?? '');
   return {
-    code: Number.isInteger(code) && code in Status ? code : Status.UNKNOWN,
+    code: Number.isInteger(code) ? code : Status.UNKNOWN,
     details: percentDecoded(text),
     metadata: metadataOf(trailers),
   };
@@ -214,20 +242,20 @@ function statusOfHttp(code: number): StatusObject {
     503: Status.UNAVAILABLE,
     504: Status.UNAVAILABLE,
   };
-  return statusOf(codes[code] ?? Status.UNKNOWN, `the owner answered with HTTP status ${code}`);
+  return statusOf(codes[code] ?? Status.UNKNOWN, `the owner responded with HTTP status ${code}`);
 }
 
 /** For a stream that was reset (gRPC over HTTP/2, "Errors"). A lost connection is UNAVAILABLE. */
 function statusOfReset(code: number): StatusObject {
   switch (code) {
     case constants.NGHTTP2_CANCEL:
-      return statusOf(Status.CANCELLED, 'the owner has cancelled the call');
+      return statusOf(Status.CANCELLED, 'the owner cancelled the call');
     case constants.NGHTTP2_ENHANCE_YOUR_CALM:
-      return statusOf(Status.RESOURCE_EXHAUSTED, 'the owner asks for fewer calls');
+      return statusOf(Status.RESOURCE_EXHAUSTED, 'the owner is limiting the call rate');
     case constants.NGHTTP2_INADEQUATE_SECURITY:
-      return statusOf(Status.PERMISSION_DENIED, 'the owner asks for better encryption');
+      return statusOf(Status.PERMISSION_DENIED, 'the owner requires stronger transport security');
     default:
-      return statusOf(Status.UNAVAILABLE, 'the connection to the owner broke; the call may have taken effect');
+      return statusOf(Status.UNAVAILABLE, 'the connection to the owner was lost; the call may have taken effect');
   }
 }
 

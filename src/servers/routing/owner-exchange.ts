@@ -1,31 +1,50 @@
 /** One HTTP/1.1 request to the owner of its shard. */
-import { type Agent, type ClientRequest, type IncomingMessage, request as plainRequest } from 'node:http';
+import {
+  type Agent,
+  type ClientRequest,
+  type IncomingMessage,
+  type InformationEvent,
+  request as plainRequest,
+} from 'node:http';
 import { request as tlsRequest } from 'node:https';
-import type { Readable } from 'node:stream';
+import { isIP, type Socket } from 'node:net';
+import { finished, type Readable } from 'node:stream';
+import { checkServerIdentity } from 'node:tls';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
-import { CONNECT_MS, REDIAL_MS, tlsSettings } from './owner-connections.ts';
+import type { OwnerAgents } from './owner-agents.ts';
+import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import type { Away } from './route-decision.ts';
 import { RouteAbandonedError, RouteError } from './route-error.ts';
+import type { RouteReason } from './route-headers.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
 
 export interface OwnerRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: HeaderValues;
-  /** Called only when there is a connection: before that, the request can still go to another node. Undefined: no body. */
+  /**
+   * Called only when there is a connection: before that, the request can still go to another node. It throws if the body is no longer available.
+   * Undefined: no body.
+   */
   readonly body: (() => RequestBody) | undefined;
-  /** Time limit until the response of the owner begins, in milliseconds. */
+  /** How long the owner may take to accept more of the body, and then to begin its response, in milliseconds. */
   readonly answerTimeoutMs: number;
   readonly signal: AbortSignal;
   /** `false`: use a separate connection. */
   readonly agent: Agent | false;
+  /** Called for each interim response, such as 103. */
+  readonly onInformation?: ((information: InformationEvent) => void) | undefined;
 }
 
 export interface RequestBody {
   readonly stream: Readable;
   /** Called when the stream has ended. */
   readonly trailers: () => readonly (readonly [string, string])[];
+  /** For a body that was encoded again: headers to replace, or to remove (undefined). */
+  readonly headers?: Readonly<Record<string, string | undefined>>;
+  /** Called when the owner takes no more of the stream, which is left paused. */
+  readonly discard?: () => void;
 }
 
 /** The start of a response: a normal one, or a switch to another protocol (`Upgrade`). */
@@ -38,98 +57,227 @@ export type OwnerAnswer =
       readonly head: Buffer;
     };
 
+/** Node's default of 16 KiB would refuse responses that browsers and curl accept from the owner. */
+const RESPONSE_HEADER_BYTES_MAX = 1024 * 1024;
+
 /**
- * Resolves when the answer begins. Rejects: {@link OwnerUnreachableError} (nothing was sent), RouteError (`broken`, `timeout`: the owner may have
- * seen it), RouteAbandonedError.
+ * Resolves when the answer begins. Rejects: {@link OwnerUnreachableError} (nothing was sent), RouteError, RouteAbandonedError, or the error of
+ * Node.js for a request that it cannot send.
  */
-export function askOwner(router: ShardRouter, away: Away, asked: OwnerRequest): Promise<OwnerAnswer> {
+export function askOwner(
+  router: ShardRouter,
+  agents: OwnerAgents,
+  away: Away,
+  asked: OwnerRequest,
+): Promise<OwnerAnswer> {
   return new Promise((resolve, reject) => {
-    if (asked.signal.aborted) {
-      reject(new RouteAbandonedError('the caller has gone'));
+    if (asked.signal.aborted) throw new RouteAbandonedError('the caller cancelled the request');
+    const release = agents.reserve(away.owner);
+    let request: ClientRequest;
+    try {
+      request = begin(router, away, asked);
+    } catch (error) {
+      release();
+      throw error;
+    }
+    new OwnerExchange(request, away, asked, { resolve, reject, release }).start(router.tls !== undefined);
+  });
+}
+
+interface Outcome {
+  readonly resolve: (answer: OwnerAnswer) => void;
+  readonly reject: (error: unknown) => void;
+  /** Called once, when the connection is free or closed. */
+  readonly release: () => void;
+}
+
+class OwnerExchange {
+  readonly #request: ClientRequest;
+  readonly #away: Away;
+  readonly #asked: OwnerRequest;
+  readonly #outcome: Outcome;
+  #timer: NodeJS.Timeout | undefined;
+  #isSent = false;
+  #isSettled = false;
+  #tunnel: Socket | undefined;
+
+  constructor(request: ClientRequest, away: Away, asked: OwnerRequest, outcome: Outcome) {
+    this.#request = request;
+    this.#away = away;
+    this.#asked = asked;
+    this.#outcome = outcome;
+  }
+
+  start(isTls: boolean): void {
+    const request = this.#request;
+    const { signal, onInformation } = this.#asked;
+    const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
+    signal.addEventListener('abort', onAbort, { once: true });
+    this.#timer = setTimeout(() => this.#onLost(undefined), CONNECT_MS);
+    request.once('socket', (socket) => {
+      if (socket.connecting) socket.once(isTls ? 'secureConnect' : 'connect', () => this.#send());
+      else this.#send();
+    });
+    if (onInformation !== undefined) request.on('information', onInformation);
+    request.on('response', (message) => this.#answer({ kind: 'answer', message }));
+    request.on('upgrade', (message, socket, head) => this.#onUpgrade(message, socket, head));
+    request.on('error', (cause) => this.#onLost(cause));
+    request.once('close', () => {
+      signal.removeEventListener('abort', onAbort);
+      this.#onLost(undefined);
+      if (this.#tunnel === undefined) this.#outcome.release();
+      else this.#tunnel.once('close', this.#outcome.release);
+    });
+  }
+
+  #send(): void {
+    if (this.#isSettled) return;
+    this.#isSent = true;
+    clearTimeout(this.#timer);
+    try {
+      const body = this.#asked.body?.();
+      if (body === undefined) this.#end([]);
+      else this.#sendBody(body);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #sendBody({ stream, trailers, headers = {}, discard }: RequestBody): void {
+    const request = this.#request;
+    for (const [name, value] of Object.entries(headers)) {
+      request.removeHeader(name);
+      if (value !== undefined) request.setHeader(name, value);
+    }
+    // Surplus bytes would be read as the next request on a connection that other callers share, and missing ones taken from it.
+    let bytesLeft = request.hasHeader('content-length') ? Number(request.getHeader('content-length')) : undefined;
+    const wrongLength = (): RouteError =>
+      this.#refusal('not-forwardable', 'the body does not match its Content-Length');
+    let unflushed = 0;
+    const onFlushed = (): void => {
+      if (--unflushed > 0 || request.writableEnded || request.destroyed) return;
+      clearTimeout(this.#timer);
+      stream.resume();
+    };
+    const onData = (chunk: Buffer): void => {
+      try {
+        if (bytesLeft !== undefined) bytesLeft -= Buffer.byteLength(chunk);
+        if (bytesLeft !== undefined && !(bytesLeft >= 0)) throw wrongLength();
+        unflushed += 1;
+        // Not the event `drain`: Node.js stops emitting it when the response is complete, and the owner may still be reading.
+        if (request.write(chunk, onFlushed)) return;
+        stream.pause();
+        this.#awaitOwner();
+      } catch (error) {
+        this.#fail(error);
+      }
+    };
+    finished(stream, { writable: false }, (cause) => {
+      if (request.destroyed) return;
+      if (cause) this.#fail(this.#refusal('broken', 'the request body ended prematurely', cause));
+      else if (bytesLeft !== undefined && bytesLeft !== 0) this.#fail(wrongLength());
+      else this.#end(trailers());
+    });
+    request.once('close', () => {
+      stream.off('data', onData).pause();
+      discard?.();
+    });
+    // The owner may answer before the body begins. `flushHeaders` would send them as UTF-8.
+    if (stream.readableLength === 0) request.write('', 'latin1');
+    stream.on('data', onData).resume();
+  }
+
+  #end(trailers: readonly (readonly [string, string])[]): void {
+    try {
+      if (trailers.length > 0) this.#request.addTrailers(trailers as [string, string][]);
+      this.#request.end();
+      this.#awaitOwner();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** The timer runs only while it is the owner's turn, so that a long upload does not use it up. */
+  #awaitOwner(): void {
+    clearTimeout(this.#timer);
+    if (this.#isSettled) return;
+    const { answerTimeoutMs } = this.#asked;
+    this.#timer = setTimeout(
+      () => this.#fail(this.#refusal('timeout', `${this.#away.owner} did not respond within ${answerTimeoutMs} ms`)),
+      answerTimeoutMs,
+    );
+  }
+
+  #onUpgrade(message: IncomingMessage, socket: Socket, head: Buffer): void {
+    this.#tunnel = socket;
+    // Node.js has removed its own listener. The event `close` follows.
+    socket.on('error', () => undefined);
+    if (this.#asked.headers['upgrade'] !== undefined) {
+      this.#answer({ kind: 'upgrade', message, socket, head });
       return;
     }
-    const address = formatEndpoint(away.endpoint);
-    let isSent = false;
-    let hasTimedOut = false;
-    const request = begin(router, away, asked);
-    const limit = (ms: number, then: () => void): NodeJS.Timeout => setTimeout(then, ms);
-    let timer = limit(CONNECT_MS, () => request.destroy());
-    const onAbort = (): void => void request.destroy();
-    const settled = (): void => {
-      clearTimeout(timer);
-      asked.signal.removeEventListener('abort', onAbort);
-    };
-    asked.signal.addEventListener('abort', onAbort, { once: true });
-    onConnected(request, router.tls !== undefined, () => {
-      isSent = true;
-      clearTimeout(timer);
-      timer = limit(asked.answerTimeoutMs, () => {
-        hasTimedOut = true;
-        request.destroy();
-      });
-      sendBody(request, asked.body?.());
-    });
-    request.on('response', (message) => {
-      settled();
-      // From now on, an abort ends the response.
-      asked.signal.addEventListener('abort', () => message.destroy(), { once: true });
-      resolve({ kind: 'answer', message });
-    });
-    request.on('upgrade', (message, socket, head) => {
-      settled();
-      resolve({ kind: 'upgrade', message, socket, head });
-    });
-    request.on('close', () =>
-      reject(new RouteError('broken', `the connection to ${address} broke`, { destination: away.owner })),
+    socket.destroy();
+    this.#fail(this.#refusal('not-forwardable', `${this.#away.owner} switched protocols, which was not requested`));
+  }
+
+  #answer(answer: OwnerAnswer): void {
+    this.#isSettled = true;
+    clearTimeout(this.#timer);
+    this.#outcome.resolve(answer);
+  }
+
+  #onLost(cause: Error | undefined): void {
+    if (this.#isSettled) return;
+    const { owner, endpoint } = this.#away;
+    this.#fail(
+      this.#isSent
+        ? this.#refusal('broken', `the connection to ${owner} was lost; the request may have taken effect`, cause)
+        : new OwnerUnreachableError(`${formatEndpoint(endpoint)} is not responding`, REDIAL_MS, { cause }),
     );
-    request.on('error', (cause) => {
-      settled();
-      if (asked.signal.aborted) reject(new RouteAbandonedError('the caller has gone'));
-      else if (!isSent) reject(new OwnerUnreachableError(`${address} does not answer`, REDIAL_MS, { cause }));
-      else if (hasTimedOut)
-        reject(
-          new RouteError('timeout', `${away.owner} did not answer in ${asked.answerTimeoutMs} ms`, {
-            cause,
-            destination: away.owner,
-          }),
-        );
-      else
-        reject(
-          new RouteError('broken', `the connection to ${away.owner} broke; the request may have taken effect`, {
-            destination: away.owner,
-            cause,
-          }),
-        );
-    });
-  });
+  }
+
+  /** A response that has begun breaks off. */
+  #fail(error: unknown): void {
+    this.#isSettled = true;
+    clearTimeout(this.#timer);
+    this.#outcome.reject(error);
+    this.#request.destroy();
+  }
+
+  #refusal(reason: RouteReason, message: string, cause?: Error): RouteError {
+    return new RouteError(reason, message, { cause, destination: this.#away.owner });
+  }
 }
 
 function begin(router: ShardRouter, away: Away, asked: OwnerRequest): ClientRequest {
   const { host, port } = away.endpoint;
   const { method, path, headers, agent } = asked;
-  const options = { host, port, method, path, headers, agent, setHost: headers['host'] === undefined };
-  if (router.tls === undefined) return plainRequest(options);
-  return tlsRequest({ ...options, ...tlsSettings(router.tls) });
+  const options = {
+    ...{ host, port, method, path, headers, agent },
+    setHost: headers['host'] === undefined,
+    maxHeaderSize: RESPONSE_HEADER_BYTES_MAX,
+  };
+  const request =
+    router.tls === undefined
+      ? plainRequest(options)
+      : tlsRequest({ ...options, ...withServerName(tlsSettings(router.tls), host, String(headers['host'] ?? '')) });
+  // No limit but that of the size: Node.js would drop further headers silently.
+  request.maxHeadersCount = 0;
+  return request;
 }
 
-function onConnected(request: ClientRequest, isTls: boolean, connected: () => void): void {
-  request.once('socket', (socket) => {
-    if (socket.connecting) socket.once(isTls ? 'secureConnect' : 'connect', connected);
-    else connected();
-  });
-}
-
-function sendBody(request: ClientRequest, body: RequestBody | undefined): void {
-  if (body === undefined) {
-    request.end();
-    return;
-  }
-  const { stream, trailers } = body;
-  stream.on('error', () => request.destroy());
-  stream.once('end', () => {
-    const last = trailers();
-    if (last.length > 0) request.addTrailers(last.map(([name, value]) => [name, value] as [string, string]));
-    request.end();
-  });
-  stream.pipe(request, { end: false });
+/**
+ * Without `servername`, Node.js takes the name from the header `Host`, and accepts only a certificate for that name. The caller chooses that header,
+ * so a certificate for the owner's own address is accepted too.
+ */
+function withServerName(settings: OwnerTlsSettings, address: string, hostHeader: string): OwnerTlsSettings {
+  if (settings.servername !== undefined) return settings;
+  const names = [/^([\w.-]{1,253})(?::\d+)?$/.exec(hostHeader)?.[1], address];
+  return {
+    ...settings,
+    servername: names.find((name) => name !== undefined && isIP(name) === 0) ?? '',
+    checkServerIdentity:
+      settings.checkServerIdentity ??
+      ((name, certificate) => checkServerIdentity(address, certificate) && checkServerIdentity(name, certificate)),
+  };
 }

@@ -1,33 +1,34 @@
 /**
- * HTTP/2 connections to the owners of shards, one for each endpoint, shared by all calls to it. A gRPC client is not used because it does not tell
- * whether a request was sent, reconnects with a back-off of its own, and does not close connections to endpoints that are no longer published.
+ * HTTP/2 connections to the owners of shards. Calls to an endpoint share one connection, and further ones are opened while it is full. A gRPC client
+ * is not used because it does not tell whether a request was sent, reconnects with a back-off of its own, and does not close connections to
+ * endpoints that are no longer published.
  */
-import { type ClientHttp2Session, connect, type SecureClientSessionOptions } from 'node:http2';
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { CONNECT_MS, GRACE_MS, REDIAL_MS, tlsSettings } from './owner-connections.ts';
+import type { ClientHttp2Session } from 'node:http2';
+import { formatEndpoint } from '../../model/endpoint.ts';
+import { GRACE_MS, REDIAL_MS } from './owner-connections.ts';
+import { OwnerSession } from './owner-session.ts';
+import type { Away } from './route-decision.ts';
+import { RouteError } from './route-error.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
 
 /** The longest pause before an owner that did not answer is dialled again; pauses double. */
 const REDIAL_MS_MAX = 1_000;
-/** Interval of pings on a connection, and the time limit of their answers. */
-const PING_MS = 5_000;
-/** Flow-control window of a stream. */
-const WINDOW_BYTES = 1024 * 1024;
-/** Flow-control window of a connection. */
-const SESSION_WINDOW_BYTES = 16 * 1024 * 1024;
+/** Connections to one endpoint that take new calls. */
+const SESSIONS_MAX = 64;
 
-interface Link {
+/** A place for one call on a connection. */
+export interface CallSlot {
   readonly session: ClientHttp2Session;
-  /** Settled when the connection is open or has failed. */
-  readonly dialling: Promise<ClientHttp2Session>;
-  isReady: boolean;
+  /** Call it once, when the stream is closed or was never opened. */
+  readonly release: (how: 'closed' | 'reset') => void;
 }
 
 export class OwnerSessions implements Disposable {
   readonly #router: ShardRouter;
-  readonly #links: Map<string, Link> = new Map();
-  /** Closing, and not used for new calls. */
-  readonly #leaving: Set<ClientHttp2Session> = new Set();
+  /** Connections that take new calls, by address, oldest first. */
+  readonly #pools: Map<string, OwnerSession[]> = new Map();
+  /** The address of each connection, including those that are closing. */
+  readonly #all: Map<OwnerSession, string> = new Map();
   readonly #failures: Map<string, { readonly retryAt: number; readonly delayMs: number }> = new Map();
   readonly #unsubscribe: () => void;
   #isClosed = false;
@@ -39,109 +40,91 @@ export class OwnerSessions implements Disposable {
 
   /** Connections that are open or being opened. */
   get open(): number {
-    return this.#links.size + this.#leaving.size;
+    return this.#all.size;
   }
 
-  /** The connection, or a promise of it. @throws {OwnerUnreachableError} when a recent attempt to connect has failed. */
-  reach(endpoint: Endpoint): ClientHttp2Session | Promise<ClientHttp2Session> {
+  /**
+   * A slot, or a promise without a value that settles when it is worth asking again.
+   * @throws {OwnerUnreachableError} when a recent attempt to connect has failed. {@link RouteError} when all connections are full.
+   */
+  reach({ endpoint, owner }: Away): CallSlot | Promise<never> {
     const address = formatEndpoint(endpoint);
     if (this.#isClosed) throw new OwnerUnreachableError('the router is closed', REDIAL_MS_MAX);
-    const held = this.#links.get(address);
-    if (held !== undefined) return held.isReady ? held.session : held.dialling;
+    const pool = this.#pools.get(address) ?? [];
+    const free = pool.find((link) => link.hasCapacity);
+    if (free !== undefined) return this.#slotOn(address, free);
+    const dialling = pool.find((link) => !link.isReady)?.dialling;
+    if (dialling !== undefined) return dialling as Promise<never>;
     const retryInMs = (this.#failures.get(address)?.retryAt ?? 0) - this.#router.now();
-    if (retryInMs > 0) throw new OwnerUnreachableError(`${address} does not answer`, retryInMs);
-    return this.#dial(address).dialling;
+    if (retryInMs > 0) throw new OwnerUnreachableError(`${address} is not responding`, retryInMs);
+    if (pool.length >= SESSIONS_MAX)
+      throw new RouteError('queue-full', `all ${SESSIONS_MAX} connections to ${owner} are full`, {
+        destination: owner,
+      });
+    return this.#dial(address).dialling as Promise<never>;
   }
 
   [Symbol.dispose](): void {
     this.#isClosed = true;
     this.#unsubscribe();
-    for (const { session } of this.#links.values()) session.destroy();
-    for (const session of this.#leaving) session.destroy();
+    for (const { session } of this.#all.keys()) session.destroy();
   }
 
-  #dial(address: string): Link {
-    const { tls } = this.#router;
-    const options: SecureClientSessionOptions = { settings: { enablePush: false, initialWindowSize: WINDOW_BYTES } };
-    const session =
-      tls === undefined
-        ? connect(`http://${address}`, options)
-        : connect(`https://${address}`, { ...options, ...tlsSettings(tls) });
+  #slotOn(address: string, link: OwnerSession): CallSlot {
+    link.onCallStarted();
+    const release: CallSlot['release'] = (how) => {
+      link.onCallEnded(how);
+      this.#trim(address);
+    };
+    return { session: link.session, release };
+  }
+
+  /** Of the idle connections to an endpoint, only the newest stays. */
+  #trim(address: string): void {
+    const pool = this.#pools.get(address) ?? [];
+    if (pool.length < 2) return;
+    const idle = pool.filter((link) => link.isReady && link.calls === 0);
+    for (const link of idle.slice(0, -1)) this.#retire(address, link);
+  }
+
+  #dial(address: string): OwnerSession {
+    const link = new OwnerSession(address, this.#router.tls, () => this.#router.now());
     this.#router.counts.onConnections(1);
-    const dialling = new Promise<ClientHttp2Session>((resolve, reject) => {
-      const limit = setTimeout(() => session.destroy(), CONNECT_MS);
-      let cause: Error | undefined;
-      session.once('connect', () => {
-        clearTimeout(limit);
-        // The time limit may have ended at the same moment; `close` follows.
-        if (session.destroyed) return;
-        session.setLocalWindowSize(SESSION_WINDOW_BYTES);
-        link.isReady = true;
-        this.#failures.delete(address);
-        this.#watch(session);
-        resolve(session);
-      });
-      // The event `close` follows.
-      session.on('error', (error) => {
-        cause = error;
-      });
-      session.once('close', () => {
-        clearTimeout(limit);
-        this.#onClose(address, link);
-        reject(new OwnerUnreachableError(`${address} does not answer`, REDIAL_MS, { cause }));
-      });
-      // The owner accepts no new calls; those under way continue.
-      session.once('goaway', () => this.#retire(address, session));
-    });
-    // Callers handle the rejection of their own promise.
-    dialling.catch(() => undefined);
-    const link: Link = { session, dialling, isReady: false };
-    this.#links.set(address, link);
+    this.#all.set(link, address);
+    this.#pools.set(address, [...(this.#pools.get(address) ?? []), link]);
+    link.session.once('remoteSettings', () => this.#failures.delete(address));
+    // The owner accepts no new calls; those under way continue.
+    link.session.once('goaway', () => this.#retire(address, link));
+    link.session.once('close', () => this.#onClose(address, link));
     return link;
   }
 
-  #onClose(address: string, link: Link): void {
-    this.#leaving.delete(link.session);
+  #onClose(address: string, link: OwnerSession): void {
+    this.#all.delete(link);
     this.#router.counts.onConnections(-1);
-    if (this.#links.get(address) === link) this.#links.delete(address);
+    this.#retire(address, link);
     if (link.isReady || this.#isClosed) return;
     const before = this.#failures.get(address)?.delayMs;
     const delayMs = before === undefined ? REDIAL_MS : Math.min(2 * before, REDIAL_MS_MAX);
     this.#failures.set(address, { retryAt: this.#router.now() + delayMs, delayMs });
   }
 
-  #retire(address: string, session: ClientHttp2Session): void {
-    if (this.#links.get(address)?.session === session) this.#links.delete(address);
-    if (session.destroyed) return;
-    this.#leaving.add(session);
-    session.close();
+  #retire(address: string, link: OwnerSession): void {
+    const others = (this.#pools.get(address) ?? []).filter((other) => other !== link);
+    if (others.length > 0) this.#pools.set(address, others);
+    else this.#pools.delete(address);
+    link.session.close();
   }
 
   #onGone(address: string): void {
     this.#failures.delete(address);
-    const link = this.#links.get(address);
-    if (link === undefined) return;
-    this.#retire(address, link.session);
-    if (!link.isReady) link.session.destroy();
-    const limit = setTimeout(() => link.session.destroy(), GRACE_MS);
-    limit.unref();
-    link.session.once('close', () => clearTimeout(limit));
-  }
-
-  /** A host that has vanished leaves its connections open; pings detect that. */
-  #watch(session: ClientHttp2Session): void {
-    let isAnswered = true;
-    const timer = setInterval(() => {
-      if (!isAnswered) {
-        session.destroy();
-        return;
-      }
-      if (session.destroyed) return;
-      isAnswered = !session.ping(() => {
-        isAnswered = true;
-      });
-    }, PING_MS);
-    timer.unref();
-    session.once('close', () => clearInterval(timer));
+    for (const [link, at] of this.#all) {
+      if (at !== address) continue;
+      this.#retire(address, link);
+      if (!link.isReady) link.session.destroy();
+      const limit = setTimeout(() => link.session.destroy(), GRACE_MS);
+      limit.unref();
+      link.session.once('close', () => clearTimeout(limit));
+    }
   }
 }

@@ -7,6 +7,7 @@
  */
 import { createRequire } from 'node:module';
 import type { Context, Span, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
+import { once } from '../../base/once.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { HeaderReader, RouteReason } from './route-headers.ts';
 
@@ -54,22 +55,21 @@ const SETTER: TextMapSetter<(name: string, value: string) => void> = {
 };
 
 /** Loaded with the first request after a tracer was registered. */
-const loaded: { api?: Api | 'missing' } = {};
+const loadApiOnce: () => Api | undefined = once(loadApi);
 
 /** Undefined when the application has registered no tracer. */
 function registeredApi(): Api | undefined {
   const registry = (globalThis as { readonly [REGISTRY]?: { readonly trace?: unknown } })[REGISTRY];
   if (registry?.trace === undefined) return undefined;
-  loaded.api ??= loadApi();
-  return loaded.api === 'missing' ? undefined : loaded.api;
+  return loadApiOnce();
 }
 
-function loadApi(): Api | 'missing' {
+function loadApi(): Api | undefined {
   try {
     return createRequire(import.meta.url)('@opentelemetry/api') as Api;
   } catch {
     // The application has a copy in a place that is not visible from here.
-    return 'missing';
+    return undefined;
   }
 }
 

@@ -3,7 +3,7 @@ import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import { isShardOf } from '../../model/shard-functions.ts';
 import type { Ownership, ShardMap } from '../../model/shard-map.ts';
-import { RouteError } from './route-error.ts';
+import { describeThrown, RouteError } from './route-error.ts';
 
 /** State of the cluster. */
 export interface RouteFacts {
@@ -59,20 +59,24 @@ export type RouteDecision =
 
 export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDecision {
   const { map, self, hopsMax } = facts;
-  if (map === undefined) return wait(undefined, 'no-owner', 'this node knows no shard map yet');
+  if (map === undefined) return wait(undefined, 'no-owner', 'this node has no shard map yet');
   const shard = shardIn(question, map.shardCount);
   if (shard instanceof RouteError) return { kind: 'refuse', error: shard };
   // The lease decides, not the shard map: a node serves what its lease covers, whatever map the sender knew.
   const ownership = facts.owns(shard);
   if (ownership !== undefined) return { kind: 'here', ownership };
   if (question.map !== undefined && question.map > map.version) {
-    return wait(shard, 'map-behind', `the sender knows shard map ${question.map}, this node ${map.version}`);
+    return wait(shard, 'map-behind', `the sender has shard map ${question.map}, but this node has ${map.version}`);
   }
   const owner = map.owners[map.ownerOf[shard] as number]?.node;
   if (owner === undefined) return wait(shard, 'no-owner', `shard ${shard} has no owner`);
   // The map names this node, but it has no lease, is handing the shard over, or the map names an earlier run of it.
   if (owner === self)
-    return wait(shard, 'moving', `shard ${shard} of ${owner} is not served there now (map ${map.version})`);
+    return wait(
+      shard,
+      'moving',
+      `shard ${shard} is assigned to ${owner}, but is not currently served there (map ${map.version})`,
+    );
   const endpoint = facts.endpointOf(owner);
   const known = { owner, endpoint, map: map.version };
   if (question.wantsRedirect) {
@@ -82,17 +86,17 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   // Newer at each router, the map ends a chase after a shard that moves: only without news a request may go in a circle.
   const isNews = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
   if (question.hops >= hopsMax && !isNews) {
-    const error = new RouteError('too-many-hops', `passed ${question.hops} routers; ${hopsMax} are allowed`, { known });
+    const error = new RouteError(
+      'too-many-hops',
+      `the request passed through ${question.hops} routers; the limit is ${hopsMax}`,
+      { known },
+    );
     return { kind: 'refuse', error };
   }
   const own = facts.endpointOf(self);
   // A node that was restarted may have got the port of another one, whose new address gossip does not know yet.
   if (endpoint !== undefined && own !== undefined && sameEndpoint(endpoint, own))
-    return wait(
-      shard,
-      'no-endpoint',
-      `the address of ${owner}, which owns shard ${shard}, is that of this node by now`,
-    );
+    return wait(shard, 'no-endpoint', `the address of ${owner}, which owns shard ${shard}, now belongs to this node`);
   if (endpoint === undefined)
     return wait(shard, 'no-endpoint', `${owner}, which owns shard ${shard}, publishes no endpoint`);
   return { kind: 'away', shard, owner, endpoint, map: map.version, epoch: map.epochs[shard] as LogIndex };
@@ -107,9 +111,17 @@ function shardIn(question: RouteQuestion, shardCount: number): ShardId | RouteEr
   try {
     shard = question.shardOf(shardCount);
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
-    return new RouteError('bad-key', `no shard can be told from the request: ${why}`, { cause });
+    return new RouteError('bad-key', `cannot determine the shard from the request: ${describeThrown(cause)}`, {
+      cause,
+    });
   }
   if (isShardOf(shard, shardCount)) return shard;
-  return new RouteError('bad-key', `${shard} is none of ${shardCount} shards`);
+  return new RouteError('bad-key', `${describeThrown(shard)} is not a valid shard: there are ${shardCount} shards`);
+}
+
+/** Rejects the result of an `async` shard function. Its promise must not end the process as an unhandled rejection. */
+export function synchronous<Shard>(result: Shard): Shard {
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => undefined);
+  throw new TypeError('the shard function returned a promise; it must be synchronous');
 }

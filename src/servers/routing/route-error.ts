@@ -12,7 +12,13 @@ export interface KnownOwner {
   readonly map: LogIndex;
 }
 
-/** The application has not seen the request, except when `reason` is `broken` or `timeout`: then it may have taken effect, or still will. */
+/** A message may quote the request, and in gRPC it must fit into a header. */
+const MESSAGE_CHARS_MAX = 500;
+
+/**
+ * The application has not seen the request, except when `reason` is `broken`, `timeout`, `handler-failed` or `not-forwardable`: then it may have
+ * taken effect, or still will.
+ */
 export class RouteError extends FunkError {
   readonly code = 'FUNK_ROUTE';
   readonly reason: RouteReason;
@@ -23,9 +29,14 @@ export class RouteError extends FunkError {
   constructor(
     reason: RouteReason,
     message: string,
-    options: ErrorOptions & { readonly known?: KnownOwner; readonly destination?: string | undefined } = {},
+    options: ErrorOptions & {
+      /** The owner of the shard, which is reported to the caller. Default: unknown. */
+      readonly known?: KnownOwner;
+      /** The node for which the request was meant, for metrics. Default: the owner in `known`. */
+      readonly destination?: string | undefined;
+    } = {},
   ) {
-    super(message, options);
+    super(message.length > MESSAGE_CHARS_MAX ? `${message.slice(0, MESSAGE_CHARS_MAX)}...` : message, options);
     this.reason = reason;
     this.known = options.known;
     this.destination = options.destination ?? options.known?.owner;
@@ -40,6 +51,15 @@ export class RouteAbandonedError extends FunkError {
 /** Whether a refusal by an owner means that its application has not seen the request, and another node may take it. */
 export function isForAnotherNode(reason: RouteReason | undefined): reason is RouteReason {
   return reason === 'moved' || reason === 'stopping';
+}
+
+/** Any value can be thrown, including one that cannot be converted to a string. */
+export function describeThrown(thrown: unknown): string {
+  try {
+    return String(thrown instanceof Error ? thrown.message : thrown);
+  } catch {
+    return 'an unprintable value';
+  }
 }
 
 /** Headers of a refusal. */

@@ -17,6 +17,7 @@
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
+import type { Ownership } from '../../model/shard-map.ts';
 
 export const HEADER_SHARD = 'funknode-shard';
 export const HEADER_HOPS = 'funknode-hops';
@@ -38,7 +39,7 @@ export type RouteReason =
   | 'bad-key'
   /** It has passed the maximum number of routers. */
   | 'too-many-hops'
-  /** The queue of waiting requests is full. */
+  /** Too many requests are waiting, or being forwarded to the owner. */
   | 'queue-full'
   /** The shard was moving between owners for as long as the request could wait. */
   | 'moving'
@@ -55,7 +56,11 @@ export type RouteReason =
   /** The owner did not begin to answer in time (HTTP; in gRPC the caller's deadline says so): it may take effect yet. */
   | 'timeout'
   /** This node is stopping. */
-  | 'stopping';
+  | 'stopping'
+  /** The application's handler threw an error: the request may have taken effect. */
+  | 'handler-failed'
+  /** The request or the owner's response cannot be passed on, for example because the body was already read. It may have taken effect. */
+  | 'not-forwardable';
 
 /** Routing headers of a request. */
 export interface RouteRequest {
@@ -80,6 +85,12 @@ export interface RouteAnswer {
 
 /** The value of a header by its lower-case name; undefined when absent. */
 export type HeaderReader = (name: string) => string | undefined;
+
+/** Headers of every response by an owner. */
+export function servedHeaders(self: string, ownership: Ownership | undefined): Record<string, string> {
+  const owner = { [HEADER_OWNER]: self };
+  return ownership === undefined ? owner : { ...owner, [HEADER_EPOCH]: String(ownership.epoch) };
+}
 
 export function readRouteRequest(read: HeaderReader): RouteRequest {
   const hops = read(HEADER_HOPS);
@@ -116,6 +127,8 @@ const REASONS: Readonly<Record<RouteReason, true>> = {
   broken: true,
   timeout: true,
   stopping: true,
+  'handler-failed': true,
+  'not-forwardable': true,
 };
 
 export function isRouteReason(text: string): text is RouteReason {

@@ -14,13 +14,12 @@ import {
   type ServerInterceptingCallInterface,
   status as Status,
 } from '@grpc/grpc-js';
-import type { ClientHttp2Session } from 'node:http2';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from './grpc-trace.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
-import type { OwnerSessions } from './owner-sessions.ts';
-import type { Away } from './route-decision.ts';
+import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
+import { type Away, synchronous } from './route-decision.ts';
 import { isForAnotherNode, RouteAbandonedError, RouteError, refusalHeaders } from './route-error.ts';
 import {
   HEADER_EPOCH,
@@ -40,6 +39,7 @@ import { type Here, repeated, repeatPauseMs, type RouteAsk, type ShardRouter } f
 /** A routed method. */
 export interface GrpcRoute {
   readonly path: string;
+  readonly requestStream: boolean;
   readonly responseStream: boolean;
   readonly decode: (bytes: Buffer) => unknown;
   readonly route: MethodRoute<unknown>;
@@ -81,6 +81,8 @@ export class RoutedCall extends ServerInterceptingCall {
   /** The caller has sent its last message; and whether the handler has been informed. */
   #isHalfClosed = false;
   #isHalfCloseTold = false;
+  /** The handler's side of the call has been started on this node. */
+  #isServed = false;
   #hasSentMetadata = false;
   #isRepeatable = true;
   #repeats = 0;
@@ -105,16 +107,23 @@ export class RoutedCall extends ServerInterceptingCall {
   override start(listener: Listener): void {
     this.#listener = listener;
     this.#next.start({
-      onReceiveMetadata: (metadata) => this.#onMetadata(metadata),
-      onReceiveMessage: (message: RawMessage) => this.#onMessage(message),
-      onReceiveHalfClose: () => this.#onHalfClose(),
-      onCancel: () => this.#onCancel(),
+      onReceiveMetadata: (metadata) => this.#guard(() => this.#onMetadata(metadata)),
+      onReceiveMessage: (message: RawMessage) => this.#guard(() => this.#onMessage(message)),
+      onReceiveHalfClose: () => this.#guard(() => this.#onHalfClose()),
+      onCancel: () => this.#guard(() => this.#onCancel()),
     });
   }
 
   // Calls by the handler, which runs only for shards of this node.
 
   override startRead(): void {
+    // A stream emits a message that it gets during its own read only later, where `#tell` cannot catch what a listener throws.
+    if (this.#route.requestStream) queueMicrotask(() => this.#guard(() => this.#read()));
+    else this.#read();
+  }
+
+  #read(): void {
+    if (this.#phase.kind !== 'here') return;
     const held = this.#held.shift();
     if (held !== undefined) this.#deliver(held);
     else if (this.#isHalfClosed) this.#tellHalfClose();
@@ -128,6 +137,8 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
+    // The router has ended the call. A write after its status would keep the status from being sent.
+    if (this.#phase.kind === 'over') return;
     this.sendMetadata(new Metadata());
     // The handler of a unary response is done now, even if the caller has cancelled.
     if (!this.#route.responseStream) this.#end();
@@ -135,9 +146,10 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   override sendStatus(status: PartialStatus): void {
+    if (this.#phase.kind === 'over') return;
     const metadata = this.#hasSentMetadata ? (status.metadata ?? null) : this.#signed(status.metadata);
     this.#end();
-    this.#next.sendStatus({ ...status, metadata });
+    this.#next.sendStatus({ ...status, details: wellFormed(status.details), metadata });
   }
 
   // Events from the caller.
@@ -165,7 +177,9 @@ export class RoutedCall extends ServerInterceptingCall {
         this.#held.push(message);
         return;
       case 'here':
-        this.#deliver(message);
+        // A read that was started for an earlier owner must not overtake the first message.
+        if (this.#held.length > 0) this.#held.push(message);
+        else this.#deliver(message);
         return;
       case 'away':
         // After a second message the call cannot be repeated, so no message is kept.
@@ -183,7 +197,7 @@ export class RoutedCall extends ServerInterceptingCall {
     const phase = this.#phase;
     switch (phase.kind) {
       case 'opening':
-        this.#refuse(new RouteError('bad-key', 'no shard can be told from a call without a message'));
+        this.#refuse(new RouteError('bad-key', 'cannot determine the shard of a call without a message'));
         return;
       case 'here':
         this.#tellHalfClose();
@@ -203,25 +217,25 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#gone.abort();
     if (phase.kind === 'away') phase.call.cancel();
     if (phase.kind !== 'here') this.#trace?.ends(grpcEnd(Status.CANCELLED));
-    if (phase.kind === 'here') {
-      // A streaming handler may never finish after a cancellation, so the request ends here. A unary one will still respond.
-      if (this.#route.responseStream) phase.served.end();
-      this.#listener?.onCancel();
-      return;
-    }
-    this.#phase = { kind: 'over' };
+    if (phase.kind !== 'here') this.#phase = { kind: 'over' };
+    // Only a unary handler that was called will still respond. Any other may never finish, and a hand-over would wait for it.
+    else if (this.#route.requestStream || this.#route.responseStream || !this.#isHalfCloseTold) phase.served.end();
+    if (this.#isServed) this.#tell(() => this.#listener?.onCancel());
   }
 
   #decodeAndBring(message: RawMessage): void {
-    let request: unknown;
+    const decoded = this.#decode(message);
+    if (decoded !== undefined) void this.#bring(this.#ask(decoded.request));
+  }
+
+  /** A malformed message ends the call, with the status that grpc-js gives it. */
+  #decode(message: RawMessage): { readonly request: unknown } | undefined {
     try {
-      request = this.#route.decode(message.bytes);
-    } catch (error) {
-      if (!(error instanceof Error)) throw error;
+      return { request: this.#route.decode(message.bytes) };
+    } catch {
       this.#finish({ code: Status.INTERNAL, details: 'Error deserializing request' });
-      return;
+      return undefined;
     }
-    void this.#bring(this.#ask(request));
   }
 
   /** Never rejects. `after`: an owner that has just refused the call, to which it is not sent again at once. */
@@ -230,15 +244,15 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#phase = { kind: 'placing' };
     try {
       if (after !== undefined) await router.pause(ask, after, repeatPauseMs(this.#repeats++), cause);
-      const placed = await router.bring(ask, ({ endpoint }) => sessions.reach(endpoint));
-      if (this.#gone.signal.aborted) {
+      const placed = await router.bring<CallSlot>(ask, (away) => sessions.reach(away));
+      // The call may have ended meanwhile.
+      if (this.#phase.kind !== 'placing') {
         if (placed.kind === 'here') placed.end();
+        else placed.link.release('closed');
       } else if (placed.kind === 'here') this.#serve(placed);
       else this.#send(ask, placed, placed.link);
     } catch (error) {
-      if (error instanceof RouteAbandonedError) return;
-      if (error instanceof RouteError) this.#refuse(error);
-      else throw error;
+      if (!(error instanceof RouteAbandonedError)) this.#refuse(error);
     }
   }
 
@@ -247,7 +261,7 @@ export class RoutedCall extends ServerInterceptingCall {
     const { hops, map, wantsRedirect } = this.#request;
     return {
       shardOf: (count) =>
-        'shardOf' in route ? route.shardOf(request, count) : route.shardOfMetadata(this.#metadata, count),
+        synchronous('shardOf' in route ? route.shardOf(request, count) : route.shardOfMetadata(this.#metadata, count)),
       hops,
       map,
       wantsRedirect,
@@ -261,6 +275,7 @@ export class RoutedCall extends ServerInterceptingCall {
 
   #serve(served: Here): void {
     this.#phase = { kind: 'here', served };
+    this.#isServed = true;
     const metadata = this.#metadata.clone();
     for (const name of [HEADER_HOPS, HEADER_MAP, HEADER_REDIRECT]) metadata.remove(name);
     // Overwrites headers of the caller: the handler can rely on these.
@@ -270,43 +285,23 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   #deliver(message: RawMessage): void {
-    let decoded: unknown;
-    try {
-      decoded = this.#route.decode(message.bytes);
-    } catch (error) {
-      if (!(error instanceof Error)) throw error;
-      this.#finish({ code: Status.INTERNAL, details: 'Error deserializing request' });
-      return;
-    }
-    this.#tell(() => this.#listener?.onReceiveMessage(decoded));
+    const decoded = this.#decode(message);
+    if (decoded !== undefined) this.#tell(() => this.#listener?.onReceiveMessage(decoded.request));
   }
 
-  #send(ask: RouteAsk, away: Away, session: ClientHttp2Session): void {
-    if (session.closed || session.destroyed) {
+  #send(ask: RouteAsk, away: Away, slot: CallSlot): void {
+    if (slot.session.closed || slot.session.destroyed) {
+      slot.release('closed');
       void this.#bring(ask, away);
       return;
     }
-    const { router, messageBytesMax } = this.#host;
-    this.#trace?.isSentTo(away.endpoint, away);
-    const call = new OwnerCall(
-      session,
-      {
-        path: this.#route.path,
-        authority: formatEndpoint(away.endpoint),
-        scheme: router.tls === undefined ? 'http' : 'https',
-        metadata: this.#forwarded(away),
-        timeoutMs: leftUntil(this.#next.getDeadline()),
-        messageBytesMax,
-      },
-      {
-        metadata: (metadata) => {
-          this.#hasSentMetadata = true;
-          this.#next.sendMetadata(metadata);
-        },
-        message: (bytes, taken) => this.#next.sendMessage(new RawMessage(bytes), taken),
-        ended: (end) => this.#onOwnerEnded(ask, away, end),
-      },
-    );
+    let call: OwnerCall;
+    try {
+      call = this.#callOwner(ask, away, slot);
+    } catch (error) {
+      slot.release('closed');
+      throw error;
+    }
     this.#phase = { kind: 'away', call };
     const [first, second] = this.#held;
     if (second !== undefined) {
@@ -321,6 +316,29 @@ export class RoutedCall extends ServerInterceptingCall {
       });
   }
 
+  #callOwner(ask: RouteAsk, away: Away, { session, release }: CallSlot): OwnerCall {
+    const { router, messageBytesMax } = this.#host;
+    this.#trace?.isSentTo(away.endpoint, away);
+    const request = {
+      path: this.#route.path,
+      // As with `Host` in HTTP, the handler sees the name that the caller used.
+      authority: this.#next.getHost() || formatEndpoint(away.endpoint),
+      scheme: router.tls === undefined ? 'http' : 'https',
+      metadata: this.#forwarded(away),
+      timeoutMs: leftUntil(this.#next.getDeadline()),
+      messageBytesMax,
+    } as const;
+    return new OwnerCall(session, request, {
+      metadata: (metadata) => {
+        this.#hasSentMetadata = true;
+        this.#guard(() => this.#next.sendMetadata(metadata));
+      },
+      message: (bytes, taken) => this.#guard(() => this.#next.sendMessage(new RawMessage(bytes), taken)),
+      ended: (end) => this.#guard(() => this.#onOwnerEnded(ask, away, end)),
+      closed: release,
+    });
+  }
+
   #readOn(call: OwnerCall): void {
     // A repeated call may already have been read to its end.
     if (this.#isHalfClosed) call.halfClose();
@@ -333,10 +351,23 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#tell(() => this.#listener?.onReceiveHalfClose());
   }
 
-  /** The handler is called by one of these events. */
+  /** The handler and its listeners are called by these events, and what they throw fails only this call. */
   #tell(event: () => void): void {
-    if (this.#trace === undefined) event();
-    else this.#trace.serve(event);
+    try {
+      if (this.#trace === undefined) event();
+      else this.#trace.serve(event);
+    } catch (error) {
+      this.#sendRefusal(this.#host.router.failures.inHandler(error, this.#route.path));
+    }
+  }
+
+  /** Runs the reaction to an event of a connection, which must not throw. */
+  #guard(react: () => void): void {
+    try {
+      react();
+    } catch (error) {
+      this.#refuse(error);
+    }
   }
 
   #onOwnerEnded(ask: RouteAsk, away: Away, { status, how, isBare }: OwnerCallEnd): void {
@@ -375,22 +406,28 @@ export class RoutedCall extends ServerInterceptingCall {
     return signed;
   }
 
-  #refuse(error: RouteError): void {
-    this.#host.router.counts.onRefused(error.reason, error.destination);
-    const metadata = new Metadata();
-    for (const [name, value] of Object.entries(refusalHeaders(error))) metadata.set(name, value);
-    this.#finish({
-      code: CODES[error.reason] ?? Status.UNAVAILABLE,
-      details: `${error.reason}: ${error.message}`,
-      metadata,
-    });
+  #refuse(error: unknown): void {
+    this.#sendRefusal(this.#host.router.failures.inForwarding(error, this.#route.path));
+  }
+
+  /** Never throws. */
+  #sendRefusal(error: RouteError): void {
+    try {
+      const metadata = new Metadata();
+      for (const [name, value] of Object.entries(refusalHeaders(error))) metadata.set(name, value);
+      const code = CODES[error.reason] ?? Status.UNAVAILABLE;
+      this.#finish({ code, details: `${error.reason}: ${error.message}`, metadata });
+    } catch (failure) {
+      this.#host.router.failures.report(failure, 'sending a refusal');
+    }
   }
 
   #finish(status: PartialStatus): void {
     this.#end();
+    if (this.#phase.kind === 'away') this.#phase.call.cancel();
     this.#phase = { kind: 'over' };
     this.#trace?.ends(grpcEnd(status.code ?? Status.OK));
-    this.#next.sendStatus(status);
+    this.#next.sendStatus({ ...status, details: wellFormed(status.details) });
   }
 
   #end(): void {
@@ -402,7 +439,15 @@ export class RoutedCall extends ServerInterceptingCall {
 const CODES: Readonly<Partial<Record<RouteReason, Status>>> = {
   moved: Status.FAILED_PRECONDITION,
   'bad-key': Status.INVALID_ARGUMENT,
+  // What grpc-js answers when a handler throws.
+  'handler-failed': Status.UNKNOWN,
+  'not-forwardable': Status.INTERNAL,
 };
+
+/** Replaces unpaired surrogates, for which grpc-js throws from a callback of the stream. Details often quote the request. */
+function wellFormed(details: string): string {
+  return String(details).replaceAll(/\p{Cs}/gu, '\ufffd');
+}
 
 /** Remaining milliseconds. The deadline is a wall-clock time, and clocks of other machines may differ. */
 function leftUntil(deadline: Date | number): number | undefined {

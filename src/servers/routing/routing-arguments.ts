@@ -39,6 +39,7 @@ export const ROUTER: ArgumentChecks = {
     waitingMax: optional(count),
     waitingBytesMax: optional(count),
     hopsMax: optional(count),
+    onError: optional(callback),
   }),
 };
 
@@ -68,6 +69,8 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
   },
   throwing: { onAway: { ask: fields({ method: text }), away }, onEndpointGone: { listener: callback } },
 };
+
+export const HTTP_OPTIONS: ArgumentChecks = { options: fields({ forwardedMax: optional(count) }) };
 
 export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
   rejecting: {

@@ -6,6 +6,7 @@ import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../handle/checked-methods.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
+import { ShardKeyError } from '../../model/shard-functions.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
 import { RequestQueue } from './request-queue.ts';
@@ -15,6 +16,7 @@ import type { RequestTrace, TracedOwner, WaitCause } from './request-trace.ts';
 import { RouteCounts } from './route-counts.ts';
 import { type Away, decideRoute, type RouteFacts, type RouteQuestion } from './route-decision.ts';
 import { RouteAbandonedError, RouteError } from './route-error.ts';
+import { RouteFailures } from './route-failures.ts';
 import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
 import { ServedRequests } from './served-requests.ts';
@@ -25,18 +27,26 @@ export interface RoutedNode {
 }
 
 export interface ShardRouterOptions {
-  /** The service's endpoint as owners publish it: `shop` for the tag `ep.shop`. */
+  /** The name under which owners publish the service's endpoint, such as `shop` for the tag `ep.shop`. */
   readonly service: string;
-  /** How long a request may wait for its shard to have an owner that can be reached, in milliseconds; default 5,000. Its own deadline may be earlier. */
+  /**
+   * How long a request may wait for its shard to have a reachable owner, in milliseconds, unless its deadline is
+   * earlier. Default: 5,000.
+   */
   readonly waitMsMax?: number;
-  /** Requests that wait at once; default 10,000. One more is refused. */
+  /** The maximum number of waiting requests. Further ones are rejected. Default: 10,000. */
   readonly waitingMax?: number;
-  /** Memory of waiting requests in bytes, as far as known; default 64 MiB. */
+  /** The maximum memory of waiting requests, in bytes, as far as their size is known. Default: 64 MiB. */
   readonly waitingBytesMax?: number;
-  /** Routers that a request may pass, the first included; default 3. */
+  /** The maximum number of routers that a request may pass through, including the first. Default: 3. */
   readonly hopsMax?: number;
   /** TLS settings for connections to owners. Default: no TLS. */
   readonly tls?: OwnerTls;
+  /**
+   * Called with each error that failed a request: one thrown by a shard function or handler, or by forwarding. Default: a process warning, at most
+   * five a minute.
+   */
+  readonly onError?: (error: unknown, operation: string) => void;
 }
 
 /** This node serves the request. */
@@ -80,6 +90,7 @@ export class ShardRouter implements Disposable {
   readonly service: string;
   readonly tls: OwnerTls | undefined;
   readonly counts: RouteCounts;
+  readonly failures: RouteFailures;
   readonly #handle: NodeHandle;
   readonly #table: RouteTable;
   readonly #facts: RouteFacts;
@@ -100,6 +111,7 @@ export class ShardRouter implements Disposable {
     this.tls = options.tls;
     this.#waitMsMax = options.waitMsMax ?? WAIT_MS_MAX;
     this.counts = new RouteCounts(this.service, (report) => handle.routed(report));
+    this.failures = new RouteFailures(this.service, this.counts, options.onError);
     this.#queue = new RequestQueue({
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
@@ -156,7 +168,13 @@ export class ShardRouter implements Disposable {
    * Resolves when this node serves no request of these shards: `onRelease` hooks wait for it. Rejects with the reason of `signal`. Requests that
    * arrive meanwhile wait and go to the new owner.
    */
-  whenIdle(shards: Iterable<ShardId>, options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+  whenIdle(
+    shards: Iterable<ShardId>,
+    options: {
+      /** Aborts the call, which then rejects with the reason of the signal. */
+      readonly signal?: AbortSignal;
+    } = {},
+  ): Promise<void> {
     return this.#served.whenIdle(shards, options.signal);
   }
 
@@ -174,8 +192,13 @@ export class ShardRouter implements Disposable {
         }
         case 'away':
           return decision;
-        case 'refuse':
+        case 'refuse': {
+          const { cause } = decision.error;
+          // A ShardKeyError is the expected result of a bad key; any other exception may be a bug.
+          if (cause !== undefined && !(cause instanceof ShardKeyError))
+            this.failures.report(cause, 'the shard function');
           throw decision.error;
+        }
         case 'wait':
           if (this.#isLeaving) throw stopping();
           await this.#wait(ask, decision);
@@ -284,7 +307,7 @@ export class ShardRouter implements Disposable {
       );
       if (remove === undefined)
         return reject(
-          new RouteError('queue-full', `${this.#queue.size} requests are waiting already`, { destination }),
+          new RouteError('queue-full', `${this.#queue.size} requests are already waiting`, { destination }),
         );
       signal.addEventListener('abort', onAbort, { once: true });
       attempt?.then(
@@ -313,7 +336,7 @@ interface Wait {
 }
 
 function abandoned(): RouteAbandonedError {
-  return new RouteAbandonedError('the caller has gone');
+  return new RouteAbandonedError('the caller cancelled the request');
 }
 
 /** The request after an owner refused it by shard map `map`: this node needs to know that map before it sends the request on. */
@@ -334,6 +357,6 @@ function unreachable(away: Away): Pick<Wait, 'reason' | 'message' | 'shard'> {
   return {
     shard: away.shard,
     reason: 'unreachable',
-    message: `nobody answers at ${formatEndpoint(away.endpoint)}, where ${away.owner} is`,
+    message: `cannot connect to ${away.owner} at ${formatEndpoint(away.endpoint)}`,
   };
 }

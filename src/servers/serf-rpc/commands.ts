@@ -5,7 +5,7 @@ import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from
 import type { RpcBody } from '../../wire/serf/rpc-answer.ts';
 import type { RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { agentStats } from './agent-stats.ts';
-import { RPC_ERRORS } from './errors.ts';
+import { errorText, RPC_ERRORS } from './errors.ts';
 import { rpcLogLevel } from './log-lines.ts';
 import { filterMembers } from './member-filter.ts';
 import type { OpenStreams } from './open-streams.ts';
@@ -63,7 +63,11 @@ export async function answerTo(
     case 'query':
       return await ask(request, streams);
     case 'respond':
-      return { error: await streams.respond(request.body.ID, request.body.Payload) };
+      return {
+        error: await streams
+          .respond(request.body.ID, request.body.Payload)
+          .catch((error: unknown) => errorText(error, host)),
+      };
     case 'install-key':
       return await keys(host, 'install', request.body.Key);
     case 'use-key':
@@ -93,16 +97,17 @@ function opened(result: string | { readonly start: () => void }): Answer {
 }
 
 /** The error; empty when the request succeeded. */
-async function refusalOf({ handle }: RpcHost, request: GossipRequest): Promise<string> {
+async function refusalOf(host: RpcHost, request: GossipRequest): Promise<string> {
   try {
-    const outcome = await handle.gossip(request);
+    const outcome = await host.handle.gossip(request);
     return outcome.kind === 'refused' ? outcome.reason : '';
   } catch (error) {
-    return (error as Error).message;
+    return errorText(error, host);
   }
 }
 
-async function join({ body }: RequestOf<'join'>, { handle, log, resolve }: RpcHost): Promise<Answer> {
+async function join({ body }: RequestOf<'join'>, host: RpcHost): Promise<Answer> {
+  const { handle, log, resolve } = host;
   const { Existing: existing, Replay: replay } = body;
   log.note('INFO', 'agent', `joining: [${existing.join(' ')}] replay: ${replay}`);
   // Newer clients prefix addresses with the expected node name.
@@ -115,7 +120,7 @@ async function join({ body }: RequestOf<'join'>, { handle, log, resolve }: RpcHo
       return { error: '', body: { kind: 'join', count } };
     }
   } catch (error) {
-    problems.push(`Failed to join: ${(error as Error).message}`);
+    problems.push(`Failed to join: ${errorText(error, host)}`);
   }
   // The format of several errors in a Serf agent.
   const head = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`;
@@ -124,16 +129,16 @@ async function join({ body }: RequestOf<'join'>, { handle, log, resolve }: RpcHo
   return { error, body: { kind: 'join', count: 0 } };
 }
 
-async function setTags({ body }: RequestOf<'tags'>, { handle }: RpcHost): Promise<string> {
+async function setTags({ body }: RequestOf<'tags'>, host: RpcHost): Promise<string> {
   const changes = new Map<string, string | undefined>(body.DeleteTags.map((name) => [name, undefined]));
   for (const [name, value] of body.Tags) changes.set(name, value);
   const own = [...changes.keys()].find((name) => OWN_TAGS.includes(name));
   if (own !== undefined) return `tag ${own} is set by the node itself`;
   try {
-    await handle.setTags(changes);
+    await host.handle.setTags(changes);
     return '';
   } catch (error) {
-    return (error as Error).message;
+    return errorText(error, host);
   }
 }
 
@@ -146,20 +151,20 @@ async function ask({ seq, body }: RequestOf<'query'>, streams: OpenStreams): Pro
   return opened(await streams.ask(seq, { name, payload, nodes, tags, wantsAck, relayFactor, ...timeout }));
 }
 
-async function keys({ handle }: RpcHost, operation: KeyOperation, key: string | undefined): Promise<Answer> {
+async function keys(host: RpcHost, operation: KeyOperation, key: string | undefined): Promise<Answer> {
   const none: RpcBody = {
     kind: 'keys',
     result: { messages: new Map(), keys: undefined, members: 0, failures: 0, responses: 0 },
   };
   try {
-    const outcome = await handle.gossip({ kind: 'keys', operation, ...(key === undefined ? {} : { key }) });
+    const outcome = await host.handle.gossip({ kind: 'keys', operation, ...(key === undefined ? {} : { key }) });
     if (outcome.kind === 'refused') return { error: outcome.reason, body: none };
-    if (outcome.kind !== 'keys') return { error: `gossip answered with ${outcome.kind}`, body: none };
+    if (outcome.kind !== 'keys') return { error: `unexpected gossip response ${outcome.kind}`, body: none };
     const { members, failures, responses, messages } = outcome;
     const result = { members, failures, responses, messages, keys: operation === 'list' ? outcome.keys : undefined };
     return { error: keysError(result), body: { kind: 'keys', result } };
   } catch (error) {
-    return { error: (error as Error).message, body: none };
+    return { error: errorText(error, host), body: none };
   }
 }
 
@@ -174,14 +179,14 @@ function keysError(result: {
   return responses === members ? '' : `${responses}/${members} nodes reported success`;
 }
 
-async function coordinate({ body }: RequestOf<'get-coordinate'>, { handle }: RpcHost): Promise<Answer> {
+async function coordinate({ body }: RequestOf<'get-coordinate'>, host: RpcHost): Promise<Answer> {
   const unknown: RpcBody = { kind: 'coordinate', coordinate: undefined };
   try {
-    const outcome = await handle.gossip({ kind: 'coordinate', node: body.Node });
+    const outcome = await host.handle.gossip({ kind: 'coordinate', node: body.Node });
     if (outcome.kind === 'refused') return { error: outcome.reason, body: unknown };
     const known = outcome.kind === 'coordinate' ? outcome.coordinate : undefined;
     return { error: '', body: { kind: 'coordinate', coordinate: known } };
   } catch (error) {
-    return { error: (error as Error).message, body: unknown };
+    return { error: errorText(error, host), body: unknown };
   }
 }

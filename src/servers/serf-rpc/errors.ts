@@ -1,6 +1,7 @@
 /** Errors of the Serf agent RPC, with the texts that Serf's clients expect. serf-wire.md 20.4. */
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** The listen address cannot be used. Nothing was opened. */
 export class RpcBindError extends FunkError {
@@ -8,7 +9,7 @@ export class RpcBindError extends FunkError {
 
   constructor(endpoint: Endpoint, cause: Error) {
     const { code } = cause as NodeJS.ErrnoException;
-    const why = code === 'EADDRINUSE' ? 'another program listens there (EADDRINUSE)' : cause.message;
+    const why = code === 'EADDRINUSE' ? 'the address is already in use (EADDRINUSE)' : cause.message;
     super(`the Serf RPC address ${formatEndpoint(endpoint)} could not be bound: ${why}`, { cause });
   }
 }
@@ -27,3 +28,10 @@ export const RPC_ERRORS = {
   alreadyAnswered: 'failed to respond to key query: response already sent',
   internalQuery: "Queries cannot contain the '_serf_' prefix",
 } as const;
+
+/** The error text for a response. Anything but a refusal of the node is a bug, which is reported and not shown to the client. */
+export function errorText(error: unknown, { reportFailure }: { readonly reportFailure: ReportFailure }): string {
+  if (error instanceof FunkError) return error.message;
+  reportFailure(error, 'a Serf RPC request');
+  return 'internal error; see the log of this node';
+}

@@ -3,6 +3,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { AgentEvent } from '../../model/agent-event.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
+import { printable } from '../../model/printed-text.ts';
 
 /** The same number as in a Serf agent. */
 const LINES_MAX = 512;
@@ -45,7 +46,8 @@ export class LogLines {
 
   note(level: RpcLogLevel, component: string, text: string): void {
     const rank = LEVELS.indexOf(level);
-    const line = `${timestamp(this.#wall())} [${level}] ${component}: ${text}`.slice(0, LINE_LENGTH_MAX).trimEnd();
+    const message = printable(text.slice(0, LINE_LENGTH_MAX).trimEnd());
+    const line = `${timestamp(this.#wall())} [${level}] ${component}: ${message}`.slice(0, LINE_LENGTH_MAX);
     this.#lines.push({ rank, text: line });
     if (this.#lines.length > LINES_MAX) this.#lines.shift();
     for (const [listener, least] of this.#listeners) if (rank >= least) listener(line);
@@ -111,20 +113,20 @@ function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | un
     case 'leaderLost':
       return ['WARN', 'funknode', `no leader; it was ${event.leader}`];
     case 'clusterConflict':
-      return ['WARN', 'funknode', `another cluster of this name: ${event.theirs}, at ${event.node}`];
+      return ['WARN', 'funknode', `another cluster with the same name: ${event.theirs}, at ${event.node}`];
     case 'keysChanged':
       return ['INFO', 'serf', `keyring changed (${event.operation}): ${event.keys} keys`];
     case 'waiting':
     case 'warning':
       return ['WARN', 'funknode', event.text];
     case 'storageRoomChanged':
-      return [event.room === 'enough' ? 'INFO' : 'WARN', 'funknode', `room for the log: ${event.room}`];
+      return [event.room === 'enough' ? 'INFO' : 'WARN', 'funknode', `free space for the log: ${event.room}`];
     case 'ailmentChanged':
       return event.ailment === undefined
         ? ['INFO', 'funknode', 'fit to lead again']
         : ['WARN', 'funknode', `unfit to lead: ${event.ailment}`];
     case 'dropped':
-      return ['DEBUG', 'funknode', `dropped what a peer sent: ${event.where}: ${event.reason}`];
+      return ['DEBUG', 'funknode', `dropped a message from a peer: ${event.where}: ${event.reason}`];
     case 'stopped':
       return ['INFO', 'funknode', `stopped: ${event.reason}`];
     // Logged by `hear`, after they were collected into batches.

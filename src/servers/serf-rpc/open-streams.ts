@@ -4,7 +4,7 @@ import type { AgentEvent } from '../../model/agent-event.ts';
 import type { GossipEvent, QueryParameters } from '../../model/gossip-request.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
-import { RPC_ERRORS } from './errors.ts';
+import { errorText, RPC_ERRORS } from './errors.ts';
 import { parseEventFilter } from './event-filter.ts';
 import type { RpcLogLevel } from './log-lines.ts';
 import type { Outlet, RecordSink } from './outlet.ts';
@@ -50,7 +50,7 @@ export class OpenStreams {
     const passes = parseEventFilter(type);
     if (this.#events.has(seq)) return RPC_ERRORS.streamExists;
     if (passes === undefined) return RPC_ERRORS.invalidFilter;
-    if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client opens ${OPEN_MAX} streams at most`;
+    if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client can open at most ${OPEN_MAX} streams`;
     const sink = this.#outlet.open();
     const { events, log } = this.#host;
     const listener = (event: AgentEvent): void => {
@@ -74,7 +74,7 @@ export class OpenStreams {
     if (this.#monitor !== undefined) return RPC_ERRORS.monitorExists;
     const line = (text: string): Uint8Array => encodeRpcAnswer(seq, '', { kind: 'log', line: text });
     const sink = this.#outlet.open((lost) =>
-      line(`[WARN] agent.ipc: ${lost} lines were lost: they are read too slowly`),
+      line(`[WARN] agent.ipc: dropped ${lost} lines because the client reads too slowly`),
     );
     const unsubscribe = { now: (): void => undefined };
     const end = (): void => {
@@ -102,7 +102,7 @@ export class OpenStreams {
   /** Starts a query. Returns an error text when it is refused; otherwise records follow after `start`, until the query ends. */
   async ask(seq: number, parameters: QueryParameters): Promise<string | { readonly start: () => void }> {
     const { handle, nextQuery } = this.#host;
-    if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client opens ${OPEN_MAX} streams at most`;
+    if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client can open at most ${OPEN_MAX} streams`;
     const query = nextQuery();
     const open: OwnQuery = { seq, sink: this.#outlet.open(undefined, QUERY_RECORDS_MAX), held: [] };
     this.#queries.set(query, open);
@@ -111,7 +111,10 @@ export class OpenStreams {
     // The promise of a query settles only at its end. Requests are handled in order, so a second, harmless one shows that the query was accepted.
     const barrier = handle.gossip({ kind: 'closeQuery', query: 0 }).then(() => undefined);
     const refused = await Promise.race([
-      outcome.then((said) => (said.kind === 'refused' ? said.reason : undefined), String),
+      outcome.then(
+        (said) => (said.kind === 'refused' ? said.reason : undefined),
+        (error: unknown) => errorText(error, this.#host),
+      ),
       barrier.catch(() => undefined),
     ]);
     if (refused !== undefined) {

@@ -4,6 +4,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeHandle } from '../../handle/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
 import type { LogLines } from './log-lines.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 
 export interface ResolvedAddresses {
   readonly endpoints: readonly Endpoint[];
@@ -19,6 +20,7 @@ export interface RpcHost {
   readonly events: AgentEventSource;
   readonly facts: AgentFacts;
   readonly log: LogLines;
+  readonly reportFailure: ReportFailure;
   readonly counts: RpcCounts;
   /** Resolves names and addresses, with or without ports. Never rejects. */
   readonly resolve: (addresses: readonly string[]) => Promise<ResolvedAddresses>;

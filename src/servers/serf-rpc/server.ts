@@ -8,11 +8,15 @@ import { RpcBindError } from './errors.ts';
 import type { LogLines } from './log-lines.ts';
 import { type ResolvedAddresses, RpcCounts, type RpcHost, type RpcStats } from './rpc-host.ts';
 import { Session } from './session.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 export interface SerfRpcOptions {
   readonly handle: NodeHandle;
   /** Where to listen; port 0 takes any free one. */
   readonly endpoint: Endpoint;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
   /** Key that clients must send; undefined: none. */
   readonly authKey: string | undefined;
   /** Events for streams. */
@@ -20,6 +24,7 @@ export interface SerfRpcOptions {
   readonly facts: AgentFacts;
   /** The log for monitors; the server also writes to it. */
   readonly log: LogLines;
+  readonly reportFailure: ReportFailure;
   /** Resolves addresses to join. Never rejects. */
   readonly resolve: (addresses: readonly string[]) => Promise<ResolvedAddresses>;
   /** Called when a client sends `leave`: begins the orderly stop of the node, which closes this server. */
@@ -34,7 +39,6 @@ export interface SerfRpcServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-const CONNECTIONS_MAX = 128;
 const CLOSE_GRACE_MS = 500;
 const KEEP_ALIVE_MS = 30_000;
 /** Other servers of the node number their queries from 1. */
@@ -55,13 +59,24 @@ class RunningServer implements SerfRpcServer {
   #closing: Promise<void> | undefined;
 
   constructor(options: SerfRpcOptions) {
-    const { handle, authKey, events, facts, log, resolve, leave } = options;
+    const { handle, authKey, events, facts, log, resolve, leave, reportFailure } = options;
     this.#local = options.endpoint;
     const nextQuery = (): number => {
       this.#nextQuery += 1;
       return this.#nextQuery;
     };
-    this.#host = { handle, authKey, events, facts, log, counts: new RpcCounts(), resolve, leave, nextQuery };
+    this.#host = {
+      handle,
+      authKey,
+      events,
+      facts,
+      log,
+      counts: new RpcCounts(),
+      resolve,
+      leave,
+      nextQuery,
+      reportFailure,
+    };
     const unhear = events((event) => log.hear(event));
     const unsubscribe = handle.subscribe((event) => {
       log.tell(event);
@@ -73,9 +88,10 @@ class RunningServer implements SerfRpcServer {
       unsubscribe();
     };
     this.#server = createServer({ keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS, noDelay: true });
-    this.#server.maxConnections = CONNECTIONS_MAX;
-    this.#server.on('connection', (socket) => this.#onConnection(socket));
-    this.#server.on('drop', () => this.#host.counts.onCut('tooMany'));
+    this.#server.on('connection', (socket) => {
+      if (options.admit?.(socket) === false) this.#host.counts.onCut('tooMany');
+      else this.#onConnection(socket);
+    });
   }
 
   get local(): Endpoint {

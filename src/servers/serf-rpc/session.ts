@@ -12,6 +12,7 @@ import { RPC_ERRORS } from './errors.ts';
 import { Outlet } from './outlet.ts';
 import { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
+import { contained } from '../../model/contained-failures.ts';
 
 /** Time limit for handshake and key, and for a complete request. */
 const PATIENCE_MS = 10_000;
@@ -64,7 +65,10 @@ export class Session {
     // The client is gone; there is nothing more to send.
     socket.on('error', () => socket.destroy());
     socket.on('end', () => socket.end());
-    socket.once('close', () => this.#onClose());
+    socket.once(
+      'close',
+      contained(host.reportFailure, 'closing a Serf RPC connection', () => this.#onClose()),
+    );
   }
 
   /** Called when the node has stopped: responds to a `leave` request and closes the connection. */
@@ -96,7 +100,7 @@ export class Session {
       return;
     }
     this.#work().catch((error: unknown) => {
-      this.#host.log.note('ERR', 'agent.ipc', `a client's request failed: ${String(error)}`);
+      this.#host.reportFailure(error, 'a Serf RPC request');
       this.#socket.destroy();
     });
   }
@@ -120,7 +124,7 @@ export class Session {
       if (!isStranger) clearTimeout(this.#timer);
       return undefined;
     }
-    const reading = readRpcRequest(this.#unread);
+    const reading = readRpcRequest(isStranger ? this.#unread.subarray(0, STRANGER_BYTES_MAX) : this.#unread);
     switch (reading.kind) {
       case 'request':
         this.#unread = this.#unread.subarray(reading.size);
@@ -184,7 +188,7 @@ export class Session {
       return { error: '' };
     }
     this.#host.counts.onWrongKey();
-    this.#host.log.note('WARN', 'agent.ipc', `wrong key from ${this.#socket.remoteAddress ?? 'a client'}`);
+    this.#host.log.note('WARN', 'agent.ipc', `invalid auth key from ${this.#socket.remoteAddress ?? 'a client'}`);
     this.#wrongKeys += 1;
     return { error: RPC_ERRORS.invalidAuthToken, isLast: this.#wrongKeys >= WRONG_KEYS_MAX };
   }

@@ -19,8 +19,8 @@ import type {
 import { readAuthChange, writeAuthChange } from './auth-change.ts';
 import { readLease, writeLease } from './lease.ts';
 import { KV_BATCH_ITEMS_MAX, KV_REQUEST_BYTES_MAX, LEASE_CHECKPOINTS_MAX } from './limits.ts';
-import { readMutation, writeMutation } from './operation.ts';
-import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
+import { readMutation, startsWithPut, writeMutation } from './operation.ts';
+import { readStoreOperation, startsWithPutOfValue, writeStoreOperation } from './store-operation.ts';
 
 const FORMAT = 1;
 
@@ -136,6 +136,15 @@ export function isLeaseItem(item: Uint8Array): boolean {
   return kind >= GRANT_LEASE && kind <= CHECKPOINT_LEASES;
 }
 
+/** Returns whether an encoded item is a single put that carries its value. Applying such items costs no more than their size. */
+export function isPlainPut(item: Uint8Array): boolean {
+  const reader = new ByteReader(item);
+  const kind = reader.u8();
+  if (kind === STORE) return startsWithPutOfValue(reader);
+  if (kind === MUTATE_IN_SESSION) readSessionMark(reader);
+  return (kind === MUTATE || kind === MUTATE_IN_SESSION) && startsWithPut(reader);
+}
+
 /** Throws {@link DecodeError}. Keys and values are views of `bytes`. */
 export function decodeKvItem(bytes: Uint8Array): KvItem {
   const reader = new ByteReader(bytes);
@@ -163,7 +172,7 @@ export function decodeKvBatch(bytes: Uint8Array): KvBatch {
     const end = reader.varint() + reader.at;
     if (end - reader.at > KV_REQUEST_BYTES_MAX) throw new DecodeError('a request in a batch is too large');
     items.push(readItem(reader));
-    if (reader.at !== end) throw new DecodeError('a request in a batch has another length than it says');
+    if (reader.at !== end) throw new DecodeError('the length of a request in a batch does not match its header');
   }
   reader.end();
   return { timeMs, items };
@@ -175,7 +184,7 @@ function readItem(reader: ByteReader): KvItem {
     case MUTATE:
       return { kind: 'mutate', mutation: readMutation(reader), session: undefined };
     case MUTATE_IN_SESSION: {
-      const session = { session: reader.varint(), seq: reader.varint(), ackedBelow: reader.varint() };
+      const session = readSessionMark(reader);
       return { kind: 'mutate', mutation: readMutation(reader), session };
     }
     case OPEN_SESSION:
@@ -203,6 +212,10 @@ function readItem(reader: ByteReader): KvItem {
     default:
       throw new DecodeError(`key-value request ${kind} is unknown`);
   }
+}
+
+function readSessionMark(reader: ByteReader): SessionMark {
+  return { session: reader.varint(), seq: reader.varint(), ackedBelow: reader.varint() };
 }
 
 function readCheckpoints(reader: ByteReader): LeaseCheckpoint[] {

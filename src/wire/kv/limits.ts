@@ -16,3 +16,9 @@ export const KV_BATCH_ITEMS_MAX = 1_024;
 export const LEASE_SECONDS_MAX = 9_000_000_000;
 /** Leases in one request that writes down what is left of them. */
 export const LEASE_CHECKPOINTS_MAX = 1_000;
+/** The results of one transaction, counted as the quota counts keys and values. In a larger store, the limit is the size of the store. */
+export const KV_RESULT_BYTES_MAX: number = 64 * 1024 * 1024;
+/** Keys that the comparisons and operations of one request may examine together. A full store has fewer keys. */
+export const KV_SCANNED_KEYS_MAX = 10_000_000;
+/** The name of a new user or role. */
+export const AUTH_NAME_BYTES_MAX = 128;

@@ -30,6 +30,11 @@ export function readMutation(reader: ByteReader): KvMutation {
   return operation;
 }
 
+/** Reads the start of an encoded mutation, and returns whether it is a put. */
+export function startsWithPut(reader: ByteReader): boolean {
+  return reader.u8() === PUT;
+}
+
 export function writeQuery(out: ByteWriter, query: RangeQuery): void {
   out.blob(query.key).blob(query.rangeEnd).varint(query.limit);
   out.u8((query.keysOnly ? KEYS_ONLY : 0) | (query.countOnly ? COUNT_ONLY : 0));

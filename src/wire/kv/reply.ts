@@ -161,8 +161,7 @@ function readResult(reader: ByteReader, depth: number): KvResult {
     case 4: {
       const succeeded = reader.bool();
       const count = reader.varint();
-      if (depth > RESULTS_MAX || count > RESULTS_MAX)
-        throw new DecodeError('the results of a transaction are too many');
+      if (depth > RESULTS_MAX || count > RESULTS_MAX) throw new DecodeError('a transaction has too many results');
       return { kind: 'txn', succeeded, results: Array.from({ length: count }, () => readResult(reader, depth + 1)) };
     }
     case 5:

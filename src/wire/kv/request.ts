@@ -2,7 +2,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KvRequest } from '../../model/kv.ts';
+import type { KvRequest, StoreOperation } from '../../model/kv.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
 import { decodeKvItem, encodeKvItem, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
@@ -34,6 +34,26 @@ export type CarriedRequest =
 /** Whether members of older versions do not know such a request, neither from another node nor in the log. */
 export function isOfStore(request: CarriedRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
+}
+
+/** Returns the approximate size of an encoded request. */
+export function estimateSize(request: CarriedRequest): number {
+  if (request.kind === 'item') return request.item.length;
+  if (request.kind === 'read') return sizeOfRange(request.query);
+  return request.kind === 'store' ? sizeOfRead(request.operation) : 16;
+}
+
+function sizeOfRead(operation: StoreOperation): number {
+  if (operation.kind !== 'txn') return sizeOfRange(operation);
+  let size = 4;
+  for (const compare of operation.compares)
+    size += sizeOfRange(compare) + (compare.target === 'value' ? compare.operand.length : 0);
+  for (const part of [...operation.success, ...operation.failure]) size += sizeOfRead(part);
+  return size;
+}
+
+function sizeOfRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array }): number {
+  return key.length + (rangeEnd?.length ?? 0) + 32;
 }
 
 export function writeCarried(out: ByteWriter, request: CarriedRequest): void {

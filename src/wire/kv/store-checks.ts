@@ -41,7 +41,7 @@ function problemOfTransaction({ compares, success, failure }: StoreTransaction, 
 
 interface Writes {
   readonly puts: Set<string>;
-  readonly deletes: TextRange[];
+  readonly deletes: readonly TextRange[];
 }
 
 interface TextRange {
@@ -54,7 +54,7 @@ interface TextRange {
  * overlaps nothing, and neither do the deletions of a transaction inside and the puts of one before it.
  */
 function writesOf(branch: readonly StoreOperation[]): Writes | undefined {
-  const deletes = branch.flatMap((operation) => (operation.kind === 'delete' ? textRange(operation) : []));
+  let deletes = merge(branch.flatMap((operation) => (operation.kind === 'delete' ? textRange(operation) : [])));
   const puts = new Set<string>();
   for (const operation of branch) {
     if (operation.kind !== 'txn') continue;
@@ -64,7 +64,8 @@ function writesOf(branch: readonly StoreOperation[]): Writes | undefined {
     const inside = new Set([...success.puts, ...failure.puts]);
     for (const key of inside) if (puts.has(key) || isIn(deletes, key)) return undefined;
     for (const key of inside) puts.add(key);
-    deletes.push(...success.deletes, ...failure.deletes);
+    if (success.deletes.length + failure.deletes.length > 0)
+      deletes = merge(deletes.concat(success.deletes, failure.deletes));
   }
   for (const operation of branch) {
     if (operation.kind !== 'put') continue;
@@ -80,6 +81,25 @@ function textRange({ key, rangeEnd }: KeyRange): TextRange {
   return { from, end: rangeEnd.length === 0 ? `${from}\0` : binaryText(rangeEnd) };
 }
 
+/** Sorts ranges and joins those that overlap. Nested transactions can hold 200,000 deletions, too many to compare each with each put. */
+function merge(ranges: TextRange[]): TextRange[] {
+  const merged: TextRange[] = [];
+  for (const range of ranges.sort((a, b) => Number(a.from > b.from) - Number(a.from < b.from))) {
+    if (range.end <= range.from) continue;
+    const last = merged.at(-1);
+    if (last === undefined || last.end < range.from) merged.push(range);
+    else if (last.end < range.end) merged[merged.length - 1] = { from: last.from, end: range.end };
+  }
+  return merged;
+}
+
+/** `ranges` must come from {@link merge}. */
 function isIn(ranges: readonly TextRange[], key: string): boolean {
-  return ranges.some(({ from, end }) => key >= from && key < end);
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as TextRange).from <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low > 0 && key < (ranges[low - 1] as TextRange).end;
 }

@@ -13,3 +13,14 @@ export const STORE_ERRORS = {
   leaseExists: 'etcdserver: lease already exists',
   leaseTooLong: 'etcdserver: too large lease TTL',
 } as const;
+
+const RESULT_LIMIT = 'response is too large: the request would';
+
+/** Returns the reason for refusing a request whose result exceeds a limit. */
+export function resultLimitText(excess: string): string {
+  return `${RESULT_LIMIT} ${excess}; use a limit, or split it into smaller ranges`;
+}
+
+export function isResultLimitText(reason: string): boolean {
+  return reason.startsWith(RESULT_LIMIT);
+}

@@ -64,11 +64,16 @@ export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperatio
     case RANGE:
       return { kind: 'range', ...readStoreQuery(reader) };
     case TXN:
-      if (depth > KV_TXN_PARTS_MAX) throw new DecodeError('transactions stand in each other too deeply');
+      if (depth > KV_TXN_PARTS_MAX) throw new DecodeError('transactions are nested too deeply');
       return readTransaction(reader, depth + 1);
     default:
       throw new DecodeError(`operation ${kind} on keys is unknown`);
   }
+}
+
+/** Reads the start of an encoded operation, and returns whether it is a put that carries its value. */
+export function startsWithPutOfValue(reader: ByteReader): boolean {
+  return reader.u8() === PUT && (reader.u8() & 2) === 0;
 }
 
 export function writeStoreQuery(out: ByteWriter, query: StoreQuery): void {

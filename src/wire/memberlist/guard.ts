@@ -118,7 +118,7 @@ export function labelFailure(label: Uint8Array, guard: GossipGuard): DecodeFailu
   const wanted = guard.skipInboundLabelCheck ? EMPTY_BYTES : guard.label;
   if (equalBytes(label, wanted)) return undefined;
   const reason: DecodeReason = label.length === 0 ? 'unlabelled' : 'labelled';
-  return { reason, detail: label.length === 0 ? 'no label where one is wanted' : 'a label that is not wanted here' };
+  return { reason, detail: label.length === 0 ? 'the expected label is missing' : 'unexpected label' };
 }
 
 function sealingKey(guard: GossipGuard): Uint8Array | undefined {

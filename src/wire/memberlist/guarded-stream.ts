@@ -105,7 +105,7 @@ export class GuardedStream {
     if ('failure' in opened) return { kind: 'failed', failure: opened.failure };
     if (opened.plain.length === 0) return failed('empty', 'a message without a type byte');
     const progress = this.#plain.push(opened.plain);
-    return progress.kind === 'more' ? failed('badMessage', 'a sealed message is cut off') : progress;
+    return progress.kind === 'more' ? failed('badMessage', 'an encrypted message is truncated') : progress;
   }
 
   #append(bytes: Uint8Array): void {

@@ -148,7 +148,7 @@ class Unpacker implements DecodedPacket {
       const entry = COMPOUND_HEADER_BYTES + i * COMPOUND_PART_BYTES;
       const size = ((bytes[entry] as number) << 8) | (bytes[entry + 1] as number);
       if (at + size > bytes.length) {
-        this.fail('truncatedCompound', `${count - i} of ${count} parts are cut off`);
+        this.fail('truncatedCompound', `${count - i} of ${count} parts are truncated`);
         return;
       }
       this.unpack(bytes.subarray(at, at + size), depth + 1);

@@ -82,7 +82,7 @@ export function open(sealed: Uint8Array, keys: readonly Uint8Array[], additional
     const plain = openWith(key, sealed, additionalData);
     if (plain === undefined) continue;
     const message = version === 0 ? unpad(plain) : plain;
-    return message === undefined ? failed('badMessage', 'the padding is not one') : { plain: message };
+    return message === undefined ? failed('badMessage', 'invalid padding') : { plain: message };
   }
   return failed('noKeyFits', 'no installed keys could decrypt the message');
 }

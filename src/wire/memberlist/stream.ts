@@ -116,7 +116,9 @@ export class StreamDecoder {
       return message === undefined ? failed(typeReason(received[0]), `message type ${received[0]}`) : done(message);
     } catch (error) {
       if (error instanceof NeedMoreBytes)
-        return this.#size <= this.#partialMax(received) ? MORE : failed('tooLarge', 'no end in sight');
+        return this.#size <= this.#partialMax(received)
+          ? MORE
+          : failed('tooLarge', 'the message does not end within the size limit');
       if (error instanceof DecodeError) return failed('badMessage', error.message);
       throw error;
     }
@@ -151,7 +153,7 @@ export class StreamDecoder {
     // One envelope only: real peers do not look for a second one.
     if (content[0] === TYPE_COMPRESS) return failed('nestedTooDeep', 'a compressed message inside a compressed one');
     const inner = new StreamDecoder().push(content);
-    return inner.kind === 'more' ? failed('badMessage', 'a compressed message is cut off') : inner;
+    return inner.kind === 'more' ? failed('badMessage', 'a compressed message is truncated') : inner;
   }
 
   #append(bytes: Uint8Array): void {
@@ -203,7 +205,7 @@ class PushPullBody {
       const reader = new MsgpackReader(received, this.at, RECORD_BYTES_MAX);
       this.#nodes.push(readNode(reader));
       this.at = reader.at;
-      if (this.at - this.#begin > STREAM_NODES_BYTES_MAX) throw new DecodeError('the node records are too many bytes');
+      if (this.at - this.#begin > STREAM_NODES_BYTES_MAX) throw new DecodeError('the node records are too large');
     }
     if (received.length - this.at < this.#userSize) return undefined;
     const userState = received.slice(this.at, this.at + this.#userSize);

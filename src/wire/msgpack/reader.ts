@@ -198,7 +198,7 @@ export class MsgpackReader {
 
   #unsigned(max: number): number {
     const value = this.#integer();
-    if (value < 0) throw new DecodeError('a number is negative where none may be');
+    if (value < 0) throw new DecodeError('unexpected negative number');
     if (typeof value === 'bigint' || value > max) throw new DecodeError(`a number is above ${max}`);
     return value;
   }

@@ -74,6 +74,16 @@ export type PeerMessage =
   /** Requests to the key-value store, forwarded to the leader by nodes that cannot serve them; `hops`: how often they were forwarded. */
   | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
   | { readonly kind: 'kvAnswers'; readonly answers: readonly ForwardedAnswer[] }
+  /** A part of a large encoded answer of `size` bytes. An empty part announces the answer. */
+  | {
+      readonly kind: 'kvAnswerPart';
+      readonly id: number;
+      readonly offset: number;
+      readonly size: number;
+      readonly bytes: Uint8Array;
+    }
+  /** Requests the part at `offset`. An offset equal to the size releases the answer. */
+  | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly offset: number }
   /**
    * Application state of shards, in pieces, from their owner to their next owner. `version`: of the proposal that moves them.
    * Answered by `handOverAck` with the same `seq`; repeated until then.
@@ -89,6 +99,13 @@ export type PeerMessage =
   | { readonly kind: 'handOverAck'; readonly version: LogIndex; readonly seq: number }
   | { readonly kind: 'request'; readonly id: number; readonly ask: PeerRequest }
   | { readonly kind: 'response'; readonly id: number; readonly answer: PeerResponse };
+
+export type KvMessage = Extract<PeerMessage, { kind: `kv${string}` }>;
+
+export function isKvMessage(message: PeerMessage): message is KvMessage {
+  const { kind } = message;
+  return kind === 'kvRequests' || kind === 'kvAnswers' || kind === 'kvAnswerPart' || kind === 'kvAnswerPull';
+}
 
 export interface ForwardedRequest {
   /** Chosen by the sender and never used before; the answer repeats it. */
@@ -112,8 +129,12 @@ export interface StatePiece {
 }
 
 export type PeerRequest =
-  /** The sender is stopping: take it out of the configuration; its data stays valid (raft.md 9.2 rule 5, parked). */
+  /** The sender is stopping and expects to be removed: a learner, or a former only voter. Before 0.3.0 every member sent it (raft.md 9.6). */
   | 'retire'
+  /** The sender is a voter that is stopping. The response is `done` if it was removed, else `voteKept`. */
+  | 'stopping'
+  /** The sender is a stopping leader that has no node to give shards to, so a stopping receiver need not wait for its drain. Not answered. */
+  | 'endDrain'
   /** Asks a node for its identity and state. Also allowed between nodes of different clusters. */
   | 'describe'
   /** Asks whether the receiver has abandoned the cluster that the frame names. Sent by a remaining member of it; only a node that has abandoned it answers. */
@@ -130,10 +151,13 @@ const REQUEST_CODES: Readonly<Record<PeerRequest, number>> = {
   hasAbandoned: 3,
   claim: 10,
   shardHold: 11,
+  stopping: 12,
+  endDrain: 13,
 };
 
 export type PeerResponse =
   | { readonly kind: 'done' }
+  | { readonly kind: 'voteKept' }
   | { readonly kind: 'refused'; readonly reason: string; readonly leader: NodeId | undefined }
   | {
       readonly kind: 'description';
@@ -245,6 +269,12 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       out.u8(12).varint(message.answers.length);
       for (const { id, answer } of message.answers) writeAnswer(out.varint(id), answer);
       return;
+    case 'kvAnswerPart':
+      out.u8(30).varint(message.id).varint(message.offset).varint(message.size).blob(message.bytes);
+      return;
+    case 'kvAnswerPull':
+      out.u8(31).varint(message.id).varint(message.offset);
+      return;
     case 'handOver':
       out.u8(20).varint(message.version).varint(message.seq).varint(message.fromBoot).varint(message.toBoot);
       out.varint(message.pieces.length);
@@ -313,6 +343,16 @@ function readMessage(reader: ByteReader): PeerMessage {
       return readHandOver(reader);
     case 21:
       return { kind: 'handOverAck', version: reader.varint() as LogIndex, seq: reader.varint() };
+    case 30:
+      return {
+        kind: 'kvAnswerPart',
+        id: reader.varint(),
+        offset: reader.varint(),
+        size: reader.varint(),
+        bytes: reader.blob(),
+      };
+    case 31:
+      return { kind: 'kvAnswerPull', id: reader.varint(), offset: reader.varint() };
     default:
       throw new DecodeError(`peer message kind ${kind} is unknown`);
   }
@@ -373,6 +413,8 @@ function readRequest(reader: ByteReader): PeerRequest {
   if (code === 3) return 'hasAbandoned';
   if (code === 10) return 'claim';
   if (code === 11) return 'shardHold';
+  if (code === 12) return 'stopping';
+  if (code === 13) return 'endDrain';
   throw new DecodeError(`peer request ${code} is unknown`);
 }
 
@@ -406,6 +448,9 @@ function writeResponse(out: ByteWriter, answer: PeerResponse): void {
     case 'tooOld':
       out.u8(12).text(answer.since);
       return;
+    case 'voteKept':
+      out.u8(13);
+      return;
   }
 }
 
@@ -433,6 +478,8 @@ function readResponse(reader: ByteReader): PeerResponse {
       return { kind: 'shardHold', deaths: reader.varint(), leftMs: reader.varint() };
     case 12:
       return { kind: 'tooOld', since: reader.text(32) };
+    case 13:
+      return { kind: 'voteKept' };
     default:
       throw new DecodeError(`peer response ${code} is unknown`);
   }

@@ -82,7 +82,7 @@ export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newe
     if (end < reader.at) throw new DecodeError('the file ends too early');
     const sha256 = file.slice(end);
     if (!equalBytes(sha256, new Uint8Array(createHash('sha256').update(file.subarray(0, end)).digest())))
-      throw new DecodeError('the SHA-256 of the file is wrong: it is damaged or was cut');
+      throw new DecodeError('SHA-256 mismatch: the file is damaged or truncated');
     const start = reader.at;
     const snapshot = decodeSnapshotFile(file.subarray(start, Math.max(start, end - padding)));
     if (snapshot instanceof FormatFault) return new FormatFault(start + snapshot.offset, snapshot.reason);

@@ -56,10 +56,10 @@ export function decodeClusterFile(bytes: Uint8Array): ClusterId | FormatFault | 
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
   const version = Number(lines.get('funknode-cluster'));
-  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'this is not the name of a cluster');
+  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'not a cluster id file');
   if (version > IDENTITY_FORMAT_VERSION) return 'newer';
   const clusterId = lines.get('cluster') ?? '';
-  return isClusterId(clusterId) ? clusterId : new FormatFault(0, 'the cluster id is not one');
+  return isClusterId(clusterId) ? clusterId : new FormatFault(0, 'invalid cluster id');
 }
 
 /** The newest of them. */
@@ -76,7 +76,7 @@ export function decodeAbandonedClusters(bytes: Uint8Array): readonly AbandonedCl
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
   const version = Number(lines.get('funknode-dissolved'));
-  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'this is no list of abandoned clusters');
+  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'invalid list of abandoned clusters');
   if (version > IDENTITY_FORMAT_VERSION) return 'newer';
   const abandonedClusters: AbandonedCluster[] = [];
   for (let i = 0; i < ABANDONED_MAX; i++) {
@@ -84,7 +84,7 @@ export function decodeAbandonedClusters(bytes: Uint8Array): readonly AbandonedCl
     if (line === undefined) break;
     const [clusterId = '', member = '', ...rest] = line.split(' ');
     if (!isClusterId(clusterId) || !isMemberId(member) || rest.length > 0)
-      return new FormatFault(0, 'an abandoned cluster is not one');
+      return new FormatFault(0, 'invalid id of an abandoned cluster');
     abandonedClusters.push({ clusterId, member });
   }
   return abandonedClusters;

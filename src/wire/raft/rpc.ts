@@ -40,6 +40,8 @@ export type RaftMessage =
       readonly cancelledTransfers: number;
     }
   | { readonly kind: 'heartbeatResp'; readonly term: Term; readonly readSeq: number; readonly durableLast: LogIndex }
+  /** Follows the answer to a heartbeat while the sender's disk holds back its acknowledgements. Releases before 0.3.0 drop it. */
+  | { readonly kind: 'diskWait'; readonly term: Term }
   | { readonly kind: 'timeoutNow'; readonly term: Term; readonly transferSeq: number }
   | { readonly kind: 'readIndexReq'; readonly term: Term; readonly id: number }
   | {
@@ -81,6 +83,7 @@ const KIND_NUMBERS = {
   timeoutNow: 10,
   readIndexReq: 11,
   readIndexResp: 12,
+  diskWait: 13,
 } as const satisfies Readonly<Record<RaftMessage['kind'], number>>;
 
 export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
@@ -118,6 +121,8 @@ export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8A
       break;
     case 'heartbeatResp':
       writer.varint(message.readSeq).varint(message.durableLast);
+      break;
+    case 'diskWait':
       break;
     case 'timeoutNow':
       writer.varint(message.transferSeq);
@@ -191,6 +196,8 @@ function readMessage(reader: ByteReader, kind: number): RaftMessage {
       };
     case KIND_NUMBERS.heartbeatResp:
       return { kind: 'heartbeatResp', term, readSeq: reader.varint(), durableLast: readIndex(reader) };
+    case KIND_NUMBERS.diskWait:
+      return { kind: 'diskWait', term };
     case KIND_NUMBERS.timeoutNow:
       return { kind: 'timeoutNow', term, transferSeq: reader.varint() };
     case KIND_NUMBERS.readIndexReq:
@@ -229,8 +236,13 @@ function readAppend(reader: ByteReader, term: Term): AppendReq {
   return { kind: 'appendReq', term, prev, entries, commit, readSeq, cancelledTransfers };
 }
 
+/** Leaves room for further elections: the successor of a received term must be a safe integer. */
+export const TERM_MAX: number = 2 ** 53 - 2 ** 32;
+
 function readTerm(reader: ByteReader): Term {
-  return reader.varint() as Term;
+  const term = reader.varint();
+  if (term > TERM_MAX) throw new DecodeError(`term ${term} is too large`);
+  return term as Term;
 }
 
 function readIndex(reader: ByteReader): LogIndex {

@@ -109,9 +109,9 @@ export function hex14(value: number): string {
 
 function readFields(reader: ByteReader): SegmentHeader {
   const align = reader.u32();
-  if (align !== ALIGN_BYTES) throw new DecodeError(`segments aligned to ${align} bytes are not ours`);
+  if (align !== ALIGN_BYTES) throw new DecodeError(`unsupported segment alignment of ${align} bytes`);
   const clusterId = reader.text(CLUSTER_ID_BYTES);
-  if (clusterId !== '' && !isClusterId(clusterId)) throw new DecodeError('the cluster id is not one');
+  if (clusterId !== '' && !isClusterId(clusterId)) throw new DecodeError('invalid cluster id');
   return {
     clusterId: clusterId === '' ? undefined : clusterId,
     memberHash: reader.raw(MEMBER_HASH_BYTES).slice(),

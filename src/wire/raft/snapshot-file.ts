@@ -80,7 +80,7 @@ export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault
       totalSize += size;
     }
     if (reader.u32() !== blocks.length || reader.u64() !== totalSize)
-      throw new DecodeError('the footer counts other blocks');
+      throw new DecodeError('the block count in the footer does not match');
     const sha256 = new Uint8Array(createHash('sha256').update(file.subarray(0, reader.at)).digest());
     if (!equalBytes(reader.raw(SHA256_BYTES), sha256)) throw new DecodeError('the SHA-256 of the file is wrong');
     reader.end();
@@ -132,7 +132,7 @@ function readHeader(reader: ByteReader): SnapshotMeta {
   if (version !== VERSION) throw new DecodeError(`snapshot version ${version} is unknown`);
   const header = readFramedHeader(reader, HEADER_BYTES_MAX);
   const clusterId = header.text(CLUSTER_ID_BYTES);
-  if (!isClusterId(clusterId)) throw new DecodeError('the cluster id is not one');
+  if (!isClusterId(clusterId)) throw new DecodeError('invalid cluster id');
   const lastLog = readLogId(header);
   const configuration = decodeConfiguration(header.blob());
   const configurationIndex = header.varint() as LogIndex;

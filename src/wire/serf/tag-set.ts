@@ -81,11 +81,11 @@ export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): 
   const set = encodeTags(tags);
   if (set.length <= META_SIZE_MAX) return undefined;
   if (set.length > bytesMax) return tooLarge(tags, set.length, bytesMax);
-  if (readTagSet(set) === undefined) return 'the names of two tags differ only in what is no text';
+  if (readTagSet(set) === undefined) return 'two tag names differ only in invalid Unicode characters';
   const carried = carriedTags(tags, digestOf(set));
   const missing = ESSENTIAL_TAGS.find((name) => tags.has(name) && !carried.has(name));
   if (missing === undefined) return undefined;
-  return `tag ${missing} does not fit into the ${META_SIZE_MAX} bytes that gossip carries, and no node can do without it`;
+  return `the required tag ${missing} does not fit into the ${META_SIZE_MAX} bytes that gossip carries`;
 }
 
 /** Names the first tag, in the order given, that exceeds the limit, and by how much. */
@@ -141,12 +141,12 @@ export function verifyTagSet(
   carried: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> | string {
   if (set.length !== digest.size) return `it has ${set.length} bytes, not ${digest.size}`;
-  if (digestOf(set).text !== digest.text) return 'it has another hash';
+  if (digestOf(set).text !== digest.text) return 'its hash does not match';
   const tags = readTagSet(set);
-  if (tags === undefined) return 'it is not written as sets of tags are';
+  if (tags === undefined) return 'it is not a valid tag set encoding';
   if (tags.has(TAG_SET)) return `it holds ${TAG_SET} itself`;
   for (const [name, value] of carried)
-    if (name !== TAG_SET && tags.get(name) !== value) return `gossip says otherwise of tag ${name}`;
+    if (name !== TAG_SET && tags.get(name) !== value) return `tag ${name} differs from its value in gossip`;
   return tags;
 }
 

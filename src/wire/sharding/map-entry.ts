@@ -122,7 +122,7 @@ export function decodeShardCommand(bytes: Uint8Array, base?: BaseMap): ShardComm
 function readShardCommand(reader: ByteReader, base: BaseMap | undefined): ShardCommand {
   const kind = reader.u8();
   const term = reader.varint() as Term;
-  if (term === 0) throw new DecodeError('a shard command is of no term');
+  if (term === 0) throw new DecodeError('a shard command has no term');
   const command = readBody(kind, { reader, term, base });
   if (command.kind !== 'shardStale') reader.end();
   return command;
@@ -151,7 +151,7 @@ function readBody(
     }
     case COMMIT: {
       const version = reader.varint() as LogIndex;
-      if (version === 0) throw new DecodeError('a shard commit names no version');
+      if (version === 0) throw new DecodeError('a shard commit has no version');
       return { kind: 'shardCommit', term, version };
     }
     case CONFIGURE: {

@@ -46,7 +46,7 @@ export function readSettings(reader: ByteReader, version: LogIndex): ShardSettin
   const shardCosts = readList(reader, () => {
     const range = readRange(reader);
     const cost = atMost(reader.varint(), SHARD_COST_MAX, 'the cost of a shard');
-    if (cost === 0) throw new DecodeError('a shard that costs nothing');
+    if (cost === 0) throw new DecodeError('a shard has a cost of 0');
     return { ...range, cost };
   });
   const pins = readList(reader, () => readRule(reader));

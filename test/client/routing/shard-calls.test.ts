@@ -267,7 +267,8 @@ describe('an owner that dies', () => {
     show(at, ['a', 'b']);
     assert.equal((await say(at.client, '0')).by, 'a');
     a.kill();
-    await sleep(20);
+    // The client needs several turns of the event loop to notice the closed connection; on a busy machine one timer may take only one.
+    for (let turn = 0; turn < 20; turn++) await sleep(2);
     const waiting = Array.from({ length: 20 }, () => say(at.client, '0'));
     await sleep(200);
     assert.equal((await say(at.client, '1')).by, 'b', 'shards of others are served throughout');
@@ -365,5 +366,21 @@ describe('channels to owners', () => {
     at.calls.close();
     assert.equal((await waiting).code, status.UNAVAILABLE);
     assert.equal(at.source.listenerCount, 0);
+  });
+});
+
+describe('errors of a single call', () => {
+  it('fails a waiting call whose channel cannot be created', async () => {
+    const at = await rig(['a'], { channelOptions: { 'grpc.service_config': '{' } });
+    const said = say(at.client, '1');
+    show(at, ['a']);
+    assert.equal((await said).code, status.INTERNAL);
+  });
+
+  it('fails a call whose shard function is asynchronous and rejects', async () => {
+    const shardOf = (): number => Promise.reject(new Error('no key')) as never;
+    const at = await rig(['a'], { shardOf: { '/test.Echo/Say': shardOf } });
+    show(at, ['a']);
+    assert.match((await say(at.client, '1')).details ?? '', /must be synchronous/);
   });
 });

@@ -5,7 +5,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
+import { Readable } from 'node:stream';
 import { afterEach, describe, it } from 'node:test';
+import { runInNewContext } from 'node:vm';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { shardOfInteger } from '../../../src/model/shard-functions.ts';
@@ -152,6 +154,16 @@ describe('fetch by shard', () => {
     assert.deepEqual([web.waiting, source.listenerCount], [0, 0]);
   });
 
+  it('retries a refused POST when the errors of fetch come from another realm, as under Jest', async (t) => {
+    const { source, servers, web } = await rig(['a']);
+    show(source, servers, ['a']);
+    const refused = runInNewContext("new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })") as Error;
+    const { mock } = t.mock.method(globalThis, 'fetch');
+    mock.mockImplementationOnce(() => Promise.reject(refused));
+    const response = await web.fetch('/x', { ...of(1), method: 'POST', body: 'apple' });
+    assert.deepEqual([await response.text(), mock.callCount()], ['a:/x:apple', 2]);
+  });
+
   it('leaves a host that has vanished after a second, when its shards have moved', async () => {
     const { source, servers, web } = await rig(['a', 'b']);
     const [a, b] = servers as [NamedServer, NamedServer];
@@ -194,7 +206,7 @@ describe('fetch by shard', () => {
     await assert.rejects(web.fetch('/x', of(1)), NoOwnerError);
     aborter.abort(new Error('enough'));
     await assert.rejects(aborted, /enough/);
-    await assert.rejects(web.fetch('/x', of(1)), /never answered: no shard map is known yet/);
+    await assert.rejects(web.fetch('/x', of(1)), /no response: no shard map is known yet/);
     assert.equal(web.waiting, 0);
   });
 
@@ -202,5 +214,49 @@ describe('fetch by shard', () => {
     const { source, servers, web } = await rig(['a']);
     show(source, servers, ['a']);
     await assert.rejects(web.fetch('/x', of(-1)), { code: 'FUNK_SHARD_KEY' });
+  });
+});
+
+describe('fetch by shard with unusual arguments', () => {
+  it('sends every path to the owner, even one that looks like another host', async () => {
+    const { source, servers, web } = await rig(['a', 'b']);
+    show(source, servers, ['a']);
+    const other = (servers[1] as NamedServer).address;
+    for (const [path, sent] of [
+      [`//${other}/x`, `//${other}/x`],
+      [`http://${other}/x?y`, '/x?y'],
+      ['user:7', '/user:7'],
+    ] as const)
+      assert.equal(await (await web.fetch(path, of(0))).text(), `a:${sent}:`);
+  });
+
+  it('does not repeat a request whose body is a stream of Node.js', async () => {
+    const { source, servers, web } = await rig(['a'], { patienceMs: 2_000 });
+    const [a] = servers as [NamedServer];
+    show(source, servers, ['a']);
+    a.refuse = () => (a.bodies.length === 1 ? { 'funknode-reason': 'moving' } : undefined);
+    const body = Readable.from([Buffer.from('once')]);
+    assert.equal((await web.fetch('/', { ...of(0), method: 'PUT', body, duplex: 'half' })).status, 421);
+    assert.deepEqual(a.bodies, ['once']);
+  });
+
+  it('rejects an invalid request with its own error', async () => {
+    const { source, servers, web } = await rig(['a'], { patienceMs: 2_000 });
+    show(source, servers, ['a']);
+    await assert.rejects(web.fetch('/', { ...of(0), body: 'a GET has none' }), TypeError);
+    await assert.rejects(web.fetch('/', { ...of(0), headers: { expect: '100-continue' } }), TypeError);
+  });
+
+  it('returns the response of a fetch that has its own Response class, after one request', async () => {
+    let sent = 0;
+    const response = { status: 200, headers: new Headers() } as Response;
+    const own = async (): Promise<Response> => {
+      sent += 1;
+      return response;
+    };
+    const { source, servers, web } = await rig(['a'], { fetch: own, patienceMs: 2_000 });
+    show(source, servers, ['a']);
+    assert.equal(await web.fetch('/', { ...of(0), method: 'POST' }), response);
+    assert.equal(sent, 1);
   });
 });

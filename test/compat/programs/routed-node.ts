@@ -3,23 +3,14 @@
  * too. Arguments: the root of the build, the options of the node, the port of the service.
  */
 import { createServer } from 'node:http';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type * as library from '../../../src/index.ts';
 import type * as routingLibrary from '../../../src/routing.ts';
-import { openBuild } from '../build.ts';
+import { importEntry, openBuild } from '../build.ts';
 
 const [root = '', options = '{}', port = ''] = process.argv.slice(2);
-const { manifest } = openBuild(root);
-
-async function load<T>(entry: string): Promise<T> {
-  const target = manifest.exports[entry];
-  if (typeof target !== 'object') throw new Error(`the package has no entry ${entry}`);
-  return (await import(pathToFileURL(join(root, target.default)).href)) as T;
-}
-
-const { FunkNode } = await load<typeof library>('.');
-const { HttpRouting, ShardRouter } = await load<typeof routingLibrary>('./routing');
+const build = openBuild(root);
+const { FunkNode } = await importEntry<typeof library>(build, '.');
+const { HttpRouting, ShardRouter } = await importEntry<typeof routingLibrary>(build, './routing');
 
 let router: routingLibrary.ShardRouter | undefined;
 const node = new FunkNode(JSON.parse(options) as library.NodeOptions, {

@@ -32,7 +32,7 @@ class ExportReader {
     for (const [entry, target] of Object.entries(this.#build.manifest.exports)) {
       this.#surface[`entry ${entry}`] = typeof target === 'string' ? 'file' : 'module';
       if (typeof target === 'string') continue;
-      const path = join(this.#build.root, target.types);
+      const path = join(this.#build.root, target.types ?? target.default.replace(/\/(\w+)\.cjs$/u, '/src/$1.d.cts'));
       entries.push({ entry, path, names: this.#namesOf(path) });
     }
     for (const { names } of entries) for (const name of names) this.#exported.add(name);
@@ -92,7 +92,7 @@ class ExportReader {
     const before = this.#seen.get(name);
     if (before === path) return;
     // Two types of one name, in two files: both are kept apart by the file.
-    const label = before === undefined ? name : `${name} of ${relative(this.#build.root, path)}`;
+    const label = before === undefined ? name : `${name} of ${releasedPath(relative(this.#build.root, path))}`;
     if (this.#seen.get(label) === path) return;
     this.#seen.set(label, path);
     for (const item of items) {
@@ -148,10 +148,15 @@ class ExportReader {
   }
 }
 
+/** Versions up to 0.2.0 had their declarations in `dist/src`. */
+function releasedPath(path: string): string {
+  return path.replace(/^dist\/lib\/(.*)\.cts$/u, 'dist/$1.ts');
+}
+
 function sourceOf(path: string, from: string): string | undefined {
   if (!from.startsWith('.')) return undefined;
-  const plain = join(dirname(path), from).replace(/\.[jt]s$/u, '');
-  return [`${plain}.d.ts`, join(plain, 'index.d.ts')].find((file) => existsSync(file));
+  const plain = join(dirname(path), from).replace(/\.c?[jt]s$/u, '');
+  return [`${plain}.d.ts`, `${plain}.d.cts`, join(plain, 'index.d.ts')].find((file) => existsSync(file));
 }
 
 function wordsOf(text: string): readonly string[] {

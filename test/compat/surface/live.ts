@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Build } from '../build.ts';
 import { DATA, type NodeStatusJson, unpack } from '../data-sets.ts';
+import { EtcdGateway } from '../etcd-gateway.ts';
 import { freePort, NodeRun, run, until } from '../program-runs.ts';
 import type { Surface } from './surface.ts';
 
@@ -28,7 +29,12 @@ const ROUTES = ['/', '/status.json', '/metrics', '/metrics/clusterfunk', '/healt
 async function addRoutes(node: NodeRun, surface: Listing): Promise<void> {
   const typeOf = (answer: Response): string | undefined => answer.headers.get('content-type')?.split(';')[0];
   for (const route of ROUTES) {
-    const answer = await fetch(`${node.http}${route}`);
+    let answer = await fetch(`${node.http}${route}`);
+    // A change of leader or of the shard map makes a node unready for a moment.
+    await until(`${route} is available`, async () => {
+      if (answer.status === 503) answer = await fetch(`${node.http}${route}`);
+      return answer.status !== 503;
+    });
     surface[`http ${route}`] = `${answer.status} ${typeOf(answer)}`;
     const text = await answer.text();
     if (typeOf(answer) === 'application/json') addShape(JSON.parse(text), `http ${route} json `, surface);
@@ -92,7 +98,9 @@ const COMMANDS = [
   ...['shards settings', 'restart-permit acquire --holder compat', 'restart-permit release --holder compat'],
   ...['kv put some value', 'kv get some', 'kv get s --prefix', 'kv cas some other --expect value', 'kv del some'],
   ...['event deploy v1', 'query load --wait 300ms', 'reachability', 'keygen', 'backup FOLDER/some.backup'],
-  ...['node add b', 'join GOSSIP', 'drain b', 'undrain b', 'rtt b a', 'step-down'],
+  ...['node add b', 'join GOSSIP', 'drain b', 'undrain b', 'rtt b a'],
+  ...['pause --holder compat --reason test --for 1h', 'pause', 'resume --holder compat'],
+  ...['role add shop', 'role grant shop readwrite shop/ --prefix', 'role list', 'user list', 'step-down'],
 ];
 
 /** Refused or done, as the other node has come to vote or not. */
@@ -174,6 +182,43 @@ async function addExitCodes(build: Build, node: NodeRun, folder: string, surface
   silent.close();
 }
 
+/** Requests to etcd's JSON gateway, by the path below `/v3/`. */
+const GATEWAY_CALLS: readonly (readonly [path: string, body: object])[] = [
+  ['lease/grant', { ID: 7, TTL: 3_600 }],
+  ['kv/put', { key: 'YQ==', value: 'MQ==', lease: 7 }],
+  ['kv/range', { key: 'YQ==' }],
+  ['kv/txn', { success: [{ request_put: { key: 'Yg==', value: 'Mg==' } }, { request_range: { key: 'YQ==' } }] }],
+  ['kv/deleterange', { key: 'Yg==', prev_kv: true }],
+  ['lease/timetolive', { ID: 7, keys: true }],
+  ['lease/leases', {}],
+  ['lock/lock', { name: 'bG9jaw==', lease: 7 }],
+  ['election/campaign', { name: 'bGVhZA==', value: 'YQ==', lease: 7 }],
+  ['election/leader', { name: 'bGVhZA==' }],
+  ['lease/revoke', { ID: 7 }],
+  ['auth/role/list', {}],
+  ['maintenance/status', {}],
+  ['maintenance/alarm', {}],
+];
+
+async function addGateway(port: number, surface: Listing): Promise<void> {
+  const gateway = new EtcdGateway(port);
+  for (const [path, body] of GATEWAY_CALLS) {
+    let response = await gateway.post(path, body);
+    await until(`${path} finds a leader`, async () => {
+      if (response.status === 503) response = await gateway.post(path, body);
+      return response.status !== 503;
+    });
+    surface[`etcd /v3/${path}`] = String(response.status);
+    addShape(JSON.parse(response.text), `etcd /v3/${path} json `, surface);
+  }
+  // The field is omitted when it is false, which depends on which of the two nodes leads at the moment.
+  delete surface['etcd /v3/maintenance/status json .isLearner'];
+  for (const route of ['/version', '/health']) {
+    const response = await fetch(`http://127.0.0.1:${port}${route}`);
+    addShape(await response.json(), `etcd ${route} json `, surface);
+  }
+}
+
 export function errorCodesOf({ root }: Build): Surface {
   const surface: Listing = {};
   for (const folder of ['src', 'cmd'].map((name) => join(root, 'dist', name))) {
@@ -190,7 +235,8 @@ export async function liveOf(build: Build, folder: string): Promise<Surface> {
   const surface: Listing = {};
   const common = ['--cluster-name', 'compat-surface', '--shards', '100', '--tag', 'zone=z'];
   const a = await NodeRun.create(build, 'a', [...common, '--data-dir', join(folder, 'a'), '--bootstrap']);
-  a.start();
+  const clientPort = await freePort();
+  a.start(['--client-endpoint', `127.0.0.1:${clientPort}`]);
   await a.ready();
   const b = await NodeRun.create(build, 'b', [...common, '--in-memory', '--join', a.gossip]);
   b.start();
@@ -200,6 +246,7 @@ export async function liveOf(build: Build, folder: string): Promise<Surface> {
   await a.ready();
   await addRoutes(a, surface);
   await addMetrics([a, b], build, surface);
+  await addGateway(clientPort, surface);
   await addExitCodes(build, a, folder, surface);
   surface['exit funknode: SIGTERM'] = String(await b.stop('SIGTERM'));
   surface['exit funknode: SIGINT'] = String(await a.stop('SIGINT'));

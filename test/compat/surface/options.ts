@@ -44,6 +44,8 @@ const ALIASES = [
   '--non-member',
 ];
 
+const RENAMED_FLAGS = [{ released: 'app-check-patience', current: 'app-check-threshold', value: 7 }];
+
 type Pair = readonly [name: string, value: string];
 
 export async function optionsOf(build: Build, folder: string): Promise<Surface> {
@@ -53,14 +55,30 @@ export async function optionsOf(build: Build, folder: string): Promise<Surface> 
     if (!term.startsWith('-')) continue;
     const [, flags = '', value = ''] = /^(.*?)(?: ([<[].*))?$/u.exec(term) ?? [];
     // A default in words may be said better; one that is a number may not change.
-    const given = /\((\d[^()]*)\)$/u.exec(text)?.[1] ?? '';
+    const given = /\((?:default: )?(\d[^()]*)\)$/u.exec(text)?.[1] ?? '';
     for (const flag of flags.split(', '))
       surface[`option funknode ${flag}`] = [value === '' ? 'switch' : 'value', given].join('; ');
   }
+  await addRenamedFlags(build, surface);
   await listCommands(build, build.funkctl, { program: 'funkctl', argument: 'status' }, surface);
   await listCommands(build, build.funknode, { program: 'funknode', argument: 'wal' }, surface);
   await readSettings(build, folder, surface);
   return surface;
+}
+
+/** Help lists only the current name of a renamed flag. The released name counts as offered if it sets the same option. */
+async function addRenamedFlags({ funknode }: Build, surface: Record<string, string>): Promise<void> {
+  for (const { released, current, value } of RENAMED_FLAGS) {
+    const offered = surface[`option funknode --${current}`];
+    if (offered === undefined) continue;
+    const { code, out } = await runHosted(
+      funknode,
+      ['config', '--json', '--interface', '127.0.0.1', `--${released}=${value}`],
+      {},
+    );
+    const config = (code === 0 ? JSON.parse(out) : {}) as Record<string, { readonly value: unknown }>;
+    if (config[current]?.value === value) surface[`option funknode --${released}`] = offered;
+  }
 }
 
 /** Options of a help text, with what stands behind them joined to one line. */

@@ -33,6 +33,7 @@ export function replicaOf(
     onApplied: () => undefined,
     onSnapshot: () => undefined,
     shardingDriver: { sharding: { image: () => new Uint8Array() } },
+    kv: { wantedResults: () => 'none' },
     features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false, isKeptOut: () => false },
     ...ownMember,
   };

@@ -40,7 +40,7 @@ test('a removed node that still runs has left for the others, knows it itself, a
   simulation.request(leader, { kind: 'removeNode', node: gone.nodeId }, () => undefined);
   mustBecome(simulation, 'gone for all', allSee('left, removed'), 5_000);
   assert.equal(simulation.view(gone)?.isRemoved, true);
-  assert.match(simulation.view(gone)?.waiting?.advice ?? '', /was removed from the cluster: stop it, or take it back/);
+  assert.match(simulation.view(gone)?.waiting?.advice ?? '', /was removed from the cluster: stop it, or add it back/);
   simulation.request(leader, { kind: 'addNode', node: gone.nodeId }, () => undefined);
   mustBecome(simulation, 'back for all', allSee('alive'), 5_000);
   assert.equal(simulation.view(gone)?.isRemoved, false);

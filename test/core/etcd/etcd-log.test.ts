@@ -229,7 +229,7 @@ describe('agreement through etcd: what is not to be believed', () => {
       harm(world, leader.log.term);
       world.run(200);
       assert.match(follower.stopReason ?? 'it goes on', reason);
-      assert.match(follower.stopReason ?? '', /^etcd at the test, below \/test: /);
+      assert.match(follower.stopReason ?? '', /^etcd at the test, prefix \/test: /);
     });
 
   it('knows again what it has heard, after it was away for long', () => {
@@ -281,7 +281,7 @@ describe('agreement through etcd: what is not to be believed', () => {
     world.tamper({ puts: [{ key: layout.image(3), value: encodeImageHeader(header) }] });
     const later = world.node('d');
     world.run(500);
-    assert.match(later.stopReason ?? 'it goes on', /the image of the state at 3 is damaged/);
+    assert.match(later.stopReason ?? 'it did not stop', /the state image at 3 is damaged/);
   });
 });
 

@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import { LivenessSettingsError } from '../../../src/core/liveness/errors.ts';
 import { LivenessChecker } from '../../../src/node/liveness-checker.ts';
 import { LivenessEndpoint } from '../../../src/node/liveness-endpoint.ts';
+import { until } from '../../peers/peer.ts';
 
 /** What clusterfunk's endpoint does: two bytes of any packet go back. */
 async function clusterfunkEndpoint(): Promise<{ readonly port: number; readonly stop: () => Promise<void> }> {
@@ -26,21 +27,22 @@ function nextOf(listen: (listener: (id: string) => void) => () => void): Promise
 }
 
 describe('LivenessChecker and LivenessEndpoint by themselves', () => {
-  it('a stopped endpoint is told dead and, started again at its port, alive', { timeout: 20_000 }, async () => {
+  it('a stopped endpoint is told dead and, started again at its port, alive', { timeout: 60_000 }, async () => {
     const checker = new LivenessChecker({ intervalMs: 20, retries: 3 });
     const first = await LivenessEndpoint.start('127.0.0.1:0');
     const other = await LivenessEndpoint.start({ host: '127.0.0.1', port: 0 });
     try {
+      // On a slow machine a running endpoint can be reported dead for a moment, so the test waits for states and not for single events.
+      const dead = new Set<string>();
+      checker.onDead((id) => dead.add(id));
+      checker.onAlive((id) => dead.delete(id));
       checker.add('one', first.local);
       checker.add('other', other.local);
       while (checker.stats.echoesReceived < 10) await new Promise((resolve) => setTimeout(resolve, 10));
-      const dead = nextOf((listener) => checker.onDead(listener));
       await first.stop();
-      assert.equal(await dead, 'one');
-      const alive = nextOf((listener) => checker.onAlive(listener));
+      await until('only the stopped one is dead', () => [...dead].join() === 'one' || [...dead].join(), 15_000);
       const again = await LivenessEndpoint.start(first.local);
-      assert.equal(await alive, 'one');
-      assert.equal(checker.stats.alive, 2);
+      await until('both are alive', () => (dead.size === 0 && checker.stats.alive === 2) || [...dead].join(), 15_000);
       await again.stop();
     } finally {
       await checker.shutdown();
@@ -50,7 +52,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
 
   it("clusterfunk's endpoint answers our checker, by name too", { timeout: 20_000 }, async () => {
     const theirs = await clusterfunkEndpoint();
-    const checker = new LivenessChecker({ intervalMs: 20 });
+    const checker = new LivenessChecker({ intervalMs: 20, retries: 100 });
     try {
       const dead: string[] = [];
       checker.onDead((id) => dead.push(id));

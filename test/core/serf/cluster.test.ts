@@ -40,9 +40,10 @@ describe('a network of Serf machines', () => {
     const nodes = net.cluster(5);
     const leaver = nodes[2] as VirtualNode;
     const id = net.leave(leaver);
-    net.run(800);
-    assert.equal(leaver.replies.get(id), undefined, 'the intent is not out yet');
-    net.run(10_000);
+    net.run(50);
+    assertAllSee(nodes, 'n3', 'leaving');
+    assert.equal(leaver.replies.get(id), undefined);
+    net.run(200);
     assert.deepEqual(leaver.replies.get(id), { kind: 'left' });
     assertAllSee(nodes, 'n3', 'left');
     for (const node of nodes) assert.deepEqual(node.heard('memberFailed'), []);
@@ -53,6 +54,16 @@ describe('a network of Serf machines', () => {
       'n3',
       'left',
     );
+  });
+
+  it('tells each of 40 members of a leave within 250 ms', () => {
+    const net = new VirtualNetwork(1);
+    const nodes = net.cluster(40);
+    const leaver = nodes[2] as VirtualNode;
+    const id = net.leave(leaver);
+    net.run(250);
+    assert.deepEqual(leaver.replies.get(id), { kind: 'left' });
+    assertAllSee(nodes, 'n3', 'left');
   });
 
   it('lets a node that is alone leave at once', () => {

@@ -89,7 +89,7 @@ describe('an encrypted cluster', () => {
     const { dropped } = (nodes[0] as VirtualNode).serf.swimStats;
     assert.deepEqual(Object.keys(dropped).sort(), ['labelled', 'noKeyFits', 'notEncrypted', 'unlabelled']);
     const refusal = JSON.stringify(strangers[1]?.replies.get(joins[1] as number));
-    assert.match(refusal, /it encrypts gossip, and this node has no key/);
+    assert.match(refusal, /it encrypts gossip, but this node has no key/);
   });
 
   it('takes the same course from the same seed', () => {
@@ -325,7 +325,7 @@ describe('key management', () => {
     assert.equal(saves.length, 64);
     assert.deepEqual(
       new Set(answers.map(({ message }) => message)),
-      new Set(['too many keyring changes are under way']),
+      new Set(['too many keyring changes are in progress']),
     );
     for (const save of saves) desk.onSaved(save, undefined);
     desk.onSaved(1, undefined);

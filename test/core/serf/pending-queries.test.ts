@@ -79,14 +79,14 @@ describe('a query of ours', () => {
     };
     assert.match(JSON.stringify(respond(new Uint8Array(1_024))), /response exceeds limit of 1024 bytes/);
     assert.deepEqual(respond(utf8('yes')), { kind: 'done' });
-    assert.match(JSON.stringify(respond(utf8('again'))), /answered already/);
+    assert.match(JSON.stringify(respond(utf8('again'))), /already answered/);
     net.run(100);
     assert.deepEqual(names(told(n1, 'queryResponse')), ['n2']);
     ask(net, n1, 2, { timeoutMs: 1_000 });
     net.run(1_500);
     const late = told(n2, 'queryAsked').at(-1)?.token ?? 0;
     const id = net.ask(n2, (requestId) => ({ kind: 'respond', requestId, token: late, payload: utf8('late') }));
-    assert.match(JSON.stringify(n2.replies.get(id)), /deadline has passed/);
+    assert.match(JSON.stringify(n2.replies.get(id)), /deadline passed/);
   });
 
   it('16.3: with a relay factor arrives though the straight way back is cut', () => {
@@ -103,12 +103,12 @@ describe('a query of ours', () => {
     const [n1] = net.cluster(2) as [VirtualNode];
     const refusal = (over: Partial<QueryParameters>): string => JSON.stringify(n1.replies.get(ask(net, n1, 9, over)));
     assert.match(refusal({ name: '' }), /needs a name/);
-    assert.match(refusal({ name: '_serf_list-keys' }), /Serf's own/);
+    assert.match(refusal({ name: '_serf_list-keys' }), /reserved by Serf/);
     assert.match(refusal({ payload: new Uint8Array(1_100) }), /query exceeds limit of 1024 bytes/);
     assert.match(refusal({ relayFactor: 6 }), /from 0 to 5/);
     assert.match(refusal({ timeoutMs: -1 }), /timeout/);
     const asked = ask(net, n1, 9);
-    assert.match(JSON.stringify(n1.replies.get(ask(net, n1, 9))), /open already/);
+    assert.match(JSON.stringify(n1.replies.get(ask(net, n1, 9))), /already open/);
     const closed = net.ask(n1, (requestId) => ({ kind: 'closeQuery', requestId, query: 9 }));
     assert.deepEqual(n1.replies.get(closed), { kind: 'done' });
     assert.equal(n1.replies.get(asked)?.kind, 'queryEnded');

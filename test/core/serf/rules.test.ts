@@ -125,6 +125,16 @@ describe('Serf member states', () => {
     assert.equal(node.gossiped().length, 1, 'a later one is spread again, once');
   });
 
+  it('sends a newer leave intent to a member that stays leaving, so that it can refute it', () => {
+    const node = withPeer();
+    node.leaveIntent('n2', 6);
+    const newer = (ms: number): unknown[] =>
+      node.gossiped(ms).filter((message) => message.kind === 'leaveIntent' && message.lamportTime > 6);
+    assert.deepEqual(newer(1_900), []);
+    assert.deepEqual(newer(200), [{ kind: 'leaveIntent', node: 'n2', lamportTime: 7, prune: false }]);
+    assert.deepEqual(newer(2_500), []);
+  });
+
   it('14.4: word of our own leave is refuted with a later join intent and not passed on', () => {
     const node = withPeer();
     node.leaveIntent('me', 9);

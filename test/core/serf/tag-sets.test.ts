@@ -184,7 +184,7 @@ describe('tags that gossip is too small for', () => {
       told.map(({ node }) => node),
       ['n1'],
     );
-    assert.match(told[0]?.reason ?? '', /have \d+ bytes, and this node accepts 2000/);
+    assert.match(told[0]?.reason ?? '', /size is \d+ bytes, but this node accepts at most 2000/);
   });
 
   it('of all others together keep their limit, and are fetched when there is room', () => {
@@ -221,7 +221,7 @@ describe('tags that gossip is too small for', () => {
     assert.ok(refused >= 3 && refused === failed, `${refused} refused, ${failed} failed`);
     const told = b.events.filter((event) => event.kind === 'tagsMissing');
     assert.equal(told.length, 1, 'told once in half a minute');
-    assert.match(told[0]?.reason ?? '', /do not match their digest: it has another hash/);
+    assert.match(told[0]?.reason ?? '', /do not match their digest: its hash does not match/);
   });
 
   it('do not grow by answers without end', () => {

@@ -143,7 +143,7 @@ describe('sharding: the report of a plan', () => {
     });
     assert.deepEqual([vain.moved, vain.fewest], [0, 0]);
     assert.deepEqual(vain.notes, [
-      'shards are pinned to z, which takes no shards at present: they are placed like others',
+      'shards are pinned to z, which currently accepts no shards: they are placed as if they were not pinned',
     ]);
   });
 
@@ -157,7 +157,7 @@ describe('sharding: the report of a plan', () => {
     const made = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 560_000 } });
     assert.deepEqual([made.moved, made.fewest], [0, 0]);
     assert.deepEqual(made.notes, [
-      'a rolling update is under way: new nodes get the shards of nodes that stop, and take their shares in 240 s unless another one starts before',
+      'a rolling update is in progress: new nodes take over the shards of nodes that stop, and receive their full share in 240 s unless another node starts first',
     ]);
     const rests = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 900_000 } });
     assert.deepEqual([rests.moved, rests.notes], [2, []]);
@@ -196,7 +196,7 @@ describe('sharding: the report of a plan', () => {
     const fresh = report(mapOf('aabb'), { takers: 'ab', settings });
     assert.deepEqual([fresh.standbysMoved, fresh.standbysMovedForZones], [4, 0]);
     const few = report(mapOf('aabb'), { takers: 'ab', settings: { replicas: 2 } });
-    assert.deepEqual(few.notes, ['the settings ask for 3 copies of each shard, but only 2 nodes take shards']);
+    assert.deepEqual(few.notes, ['the settings require 3 copies of each shard, but only 2 nodes accept shards']);
     const oneZoneShort = report(mapOf('aabbccdd'), { takers: 'abcd', settings: { replicas: 2 }, traits: zones });
     assert.deepEqual(oneZoneShort.notes, [
       'there are 3 copies of each shard and only 2 zones: some copies share a zone',

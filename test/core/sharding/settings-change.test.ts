@@ -167,12 +167,12 @@ describe('sharding: the number of shards changes by agreement', () => {
     const { shardCount, nextShardCount } = changed(begin(20));
     assert.deepEqual([shardCount, nextShardCount], [10, 20]);
     assert.match(refused(begin(20), {}, 'none'), /no shard map yet/);
-    assert.match(refused(begin(10)), /there are 10 shards already/);
-    assert.match(refused(begin(30), begun), /a change to 20 shards is under way/);
-    assert.match(refused(begin(30), {}, begun), /a change to 20 shards is under way/);
+    assert.match(refused(begin(10)), /there are already 10 shards/);
+    assert.match(refused(begin(30), begun), /a change to 20 shards is in progress/);
+    assert.match(refused(begin(30), {}, begun), /a change to 20 shards is in progress/);
     assert.equal(refused(begin(SHARD_COUNT_MAX - 10)), 'allowed');
-    assert.match(refused(begin(SHARD_COUNT_MAX - 9)), /exist together/);
-    assert.deepEqual([refused(begin(1)), /exist together/.test(refused(begin(0)))], ['allowed', true]);
+    assert.match(refused(begin(SHARD_COUNT_MAX - 9)), /coexist/);
+    assert.deepEqual([refused(begin(1)), /coexist/.test(refused(begin(0)))], ['allowed', true]);
   });
 
   it('it is done when the new shards have owners, and rules about the old ones end', () => {
@@ -180,7 +180,7 @@ describe('sharding: the number of shards changes by agreement', () => {
     const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, begun);
     assert.deepEqual([after.shardCount, after.nextShardCount], [20, 0]);
     assert.deepEqual([after.pins, after.shardCosts, after.avoided], [[], [], []]);
-    assert.match(refused(done), /no change of the number of shards/);
+    assert.match(refused(done), /no change of the shard count/);
     assert.match(refused(done, begun), /have no owners yet/);
   });
 
@@ -188,7 +188,7 @@ describe('sharding: the number of shards changes by agreement', () => {
     const pins = [{ from: 0, to: 1, node: A }];
     const after = changed(abort, { ...begun, pins }, begun);
     assert.deepEqual([after.shardCount, after.nextShardCount, after.pins], [10, 0, pins]);
-    assert.match(refused(abort), /no change of the number of shards/);
+    assert.match(refused(abort), /no change of the shard count/);
   });
 
   it('maps follow step by step', () => {

@@ -89,7 +89,7 @@ describe('sharding: whether shards are settled', () => {
       assert.equal(rig.machine.unsettled(rig.now), undefined);
     }
     rig.pass(shardingConfig().silentAfterMs + 1);
-    assert.match(rig.machine.unsettled(rig.now) ?? '', /^node b owns shards and does not renew its lease/);
+    assert.match(rig.machine.unsettled(rig.now) ?? '', /^node b owns shards but is not renewing its lease/);
   });
 
   it('they are not while a map is on its way, and for nobody but a ready leader', () => {

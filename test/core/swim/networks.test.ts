@@ -77,7 +77,7 @@ describe('a node that gossips with some networks only', () => {
   it('must be in one of them itself', () => {
     const { config } = new Bench();
     assert.deepEqual(validateSwimConfig({ ...config, networksAllowed: networks('10.1.0.0/16') }), [
-      'advertise must lie in one of networksAllowed',
+      'advertise must be in one of networksAllowed',
     ]);
   });
 });

@@ -37,6 +37,6 @@ describe('a new credential for the user root', () => {
 
   it('needs a voter of a secured cluster', () => {
     refused(dataOf('n2', undefined), /only voters have/);
-    refused(base, /not the data directory of a node of a secured cluster/);
+    refused(base, /not the data directory of a node in a secured cluster/);
   });
 });

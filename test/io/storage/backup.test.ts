@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
-import { copyOfLog, FORCED_INDEX_GAP } from '../../../src/core/cluster/replica/recovered-state.ts';
+import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
 import { ReplicatedState } from '../../../src/core/cluster/replica/replicated-state.ts';
 import type { Backup } from '../../../src/model/backup.ts';
 import { type ClusterId, memberId, type NodeId, type DataId, type LogIndex } from '../../../src/model/ids.ts';
@@ -120,7 +120,8 @@ describe('a restore', () => {
     const found = inspectDirectory(folder);
     assert.notEqual(found.clusterId, CLUSTER);
     assert.equal(found.clusterId, outcome.clusterId);
-    assert.equal(found.last.index, backup.meta.lastLog.index + FORCED_INDEX_GAP);
+    assert.equal(found.last.index, outcome.firstIndex);
+    assert.ok(found.last.index > backup.meta.lastLog.index);
     assert.deepEqual(found.configuration.voters, [memberId(N1, found.stamp)]);
     assert.notEqual(found.stamp, '0123456789abcdef');
     assert.deepEqual(found.founding, { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 });
@@ -146,7 +147,7 @@ describe('a restore', () => {
     assert.ok(reply.kind === 'done' && reply.result.kind === 'range');
     const expected = { key: utf8('a'), value: utf8('1'), createRevision: 2, modRevision: 3, version: 2, lease: '7' };
     assert.deepEqual(reply.result.kvs, [expected]);
-    assert.equal(kv.revision, 3 + FORCED_INDEX_GAP);
+    assert.ok(kv.revision > 3 && kv.compacted === kv.revision);
     assert.deepEqual(kv.leases(), [{ id: '7', ttlSeconds: 600, remainingMs: 600_000 }]);
     assert.deepEqual(kv.auth.users, [{ name: 'ann', passwordHash: '', roles: [], since: 2 }]);
   });
@@ -161,7 +162,7 @@ describe('a restore', () => {
     const foreign = newPath();
     mkdirSync(foreign);
     writeFileSync(join(foreign, 'notes.txt'), 'mine');
-    await assert.rejects(restoreBackup(foreign, backup), /holds notes\.txt, and a restore overwrites nothing/);
+    await assert.rejects(restoreBackup(foreign, backup), /contains notes\.txt, and a restore never overwrites data/);
     assert.deepEqual(readdirSync(foreign), ['notes.txt']);
     mkdirSync(join(folder, 'tls'));
     await setAside(folder);
@@ -222,7 +223,8 @@ describe('a forced cluster', () => {
     assert.equal(one?.clusterId, two?.clusterId);
     assert.deepEqual(one?.configuration, two?.configuration);
     assert.equal(one?.configuration.voters.length, 2);
-    assert.equal(one?.last.index, furthest.meta.lastLog.index + FORCED_INDEX_GAP);
+    assert.ok(Number(one?.last.index) > Number(two?.last.index), 'only the first of them can be elected');
+    assert.ok(Number(two?.last.index) > furthest.meta.lastLog.index);
     await assert.rejects(forceNewCluster(folders[0] as string, shared), NothingToRecoverError);
   });
 
@@ -238,7 +240,7 @@ describe('a forced cluster', () => {
     for (const name of ['IDENTITY', 'CLUSTER', 'wal', 'snap'])
       renameSync(join(other, name), join(folder, 'incoming', name));
     writeFileSync(join(folder, 'ASIDE'), 'replace then\n');
-    assert.throws(() => inspectDirectory(folder), /was interrupted: give it again/);
+    assert.throws(() => inspectDirectory(folder), /was interrupted: run it again/);
     const outcome = await forceNewCluster(folder);
     assert.ok(outcome.kind === 'finished');
     assert.equal(outcome.now.clusterId, wanted);

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
 import type { AgreedCopy } from '../../../src/model/backup.ts';
-import { type ClusterId, memberId, type NodeId, type DataId } from '../../../src/model/ids.ts';
+import { type ClusterId, memberId, NO_INDEX, type NodeId, type DataId } from '../../../src/model/ids.ts';
 import { finishMovingAside, moveDataAside } from '../../../src/io/storage/quarantine.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
 import { beginAnew } from '../../../src/io/offline/new-cluster.ts';
@@ -31,7 +31,16 @@ function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside:
   beginAnew(
     disk,
     FOLDER,
-    { nodeId: NODE, copy: created, names, replacesOld: true, now: 1, segmentBytes: 16 * 1024 },
+    {
+      nodeId: NODE,
+      copy: created,
+      names,
+      replacesOld: true,
+      now: 1,
+      floor: { timeMs: Date.UTC(2027, 0), isStated: true },
+      earlierIndex: NO_INDEX,
+      segmentBytes: 16 * 1024,
+    },
     aside,
   );
 }

@@ -18,7 +18,6 @@ import {
   DataLostError,
   DirectoryLockedError,
   DirectoryUnusableError,
-  FlockUnusableError,
   IdentityMismatchError,
   StorageError,
   StoreClosedError,
@@ -193,7 +192,7 @@ describe('a data directory', () => {
     for (let i = 0; i < 2; i++) {
       const error = await refusal(openDataDirectory(path), DataLostError);
       assert.equal(error.exitCode, 65);
-      assert.match(error.message, /set the data aside \(funknode recover rejoin\) and start again/i);
+      assert.match(error.message, /set the data aside \(funknode recover rejoin\) and start the node again/i);
     }
   });
 
@@ -322,18 +321,6 @@ describe('a data directory', () => {
     await refusal(openDataDirectory(path), DirectoryLockedError);
     await first.release();
     await (await openDataDirectory(path)).release();
-  });
-
-  it('is never used without the flock program', async () => {
-    const { PATH } = process.env;
-    process.env['PATH'] = '/nonexistent';
-    try {
-      const error = await refusal(openDataDirectory(newPath()), FlockUnusableError);
-      assert.equal(error.exitCode, 78);
-      assert.match(error.message, /util-linux/);
-    } finally {
-      process.env['PATH'] = PATH;
-    }
   });
 
   it('I-6: loses nothing acknowledged when its process is killed under load, again and again', async () => {

@@ -28,7 +28,9 @@ ${then}
   return folder;
 }
 
-describe('a data directory with the flock of BusyBox, as on Alpine', () => {
+describe('a data directory with the flock of BusyBox, as on Alpine', {
+  skip: process.platform !== 'linux' && 'requires Linux',
+}, () => {
   const { PATH } = process.env;
   after(() => {
     process.env['PATH'] = PATH;
@@ -53,6 +55,6 @@ describe('a data directory with the flock of BusyBox, as on Alpine', () => {
   it('takes no complaint for a lock of another', async () => {
     process.env['PATH'] = `${busyBoxFolder('echo "flock: bad address" >&2; exit 1')}:${PATH}`;
     const error = await refusal(openDataDirectory(mkdtempSync(join(root, 'data-'))), FlockUnusableError);
-    assert.match(error.message, /`flock` ended with 1: flock: bad address$/);
+    assert.match(error.message, /`flock` exited with 1: flock: bad address$/);
   });
 });

@@ -6,8 +6,11 @@ import { test } from 'node:test';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DataLostError } from '../../../src/io/storage/disk-errors.ts';
 import type { ClusterId } from '../../../src/model/ids.ts';
+import { skipUnderWine } from '../../tools/platform-needs.ts';
 
-test('the log of a new node is in the folder of --wal-dir, where it stays, and is missed when that is not mounted', async () => {
+test('the log of a new node is in the folder of --wal-dir, where it stays, and is missed when that is not mounted', {
+  skip: skipUnderWine('junctions'),
+}, async () => {
   const root = mkdtempSync(join(tmpdir(), 'funknode-wal-'));
   const [folder, walDir] = [join(root, 'data'), join(root, 'fast')];
   try {

@@ -12,6 +12,7 @@ import {
   readCredentials,
   storeCredential,
 } from '../../../src/io/tls/credential-file.ts';
+import { reportedMode } from '../../tools/platform-needs.ts';
 
 const base = mkdtempSync(join(tmpdir(), 'funk-credentials-'));
 after(() => rmSync(base, { recursive: true, force: true }));
@@ -32,8 +33,8 @@ describe('files of credentials', () => {
     const path = storeCredential(ROOT, folder);
     assert.equal(path, join(folder, 'shop.json'));
     assert.deepEqual(readCredential(path), { ...ROOT, path });
-    assert.equal(statSync(path).mode & 0o777, 0o600);
-    assert.equal(statSync(folder).mode & 0o777, 0o700);
+    assert.equal(statSync(path).mode & 0o777, reportedMode(0o600));
+    assert.equal(statSync(folder).mode & 0o777, reportedMode(0o700));
   });
 
   it('replace an older one of the same cluster, but never that of another cluster with the same name', () => {
@@ -41,7 +42,7 @@ describe('files of credentials', () => {
     const first = storeCredential(ROOT, folder);
     chmodSync(first, 0o644);
     assert.equal(storeCredential({ ...ROOT, key: 'newer' }, folder), first);
-    assert.equal(statSync(first).mode & 0o777, 0o600);
+    assert.equal(statSync(first).mode & 0o777, reportedMode(0o600));
     storeCredential({ ...ROOT, domain: 'ffffffffffffffff' }, folder);
     const { credentials, damaged } = readCredentials(folder);
     assert.deepEqual(damaged, []);
@@ -79,7 +80,7 @@ describe('files of credentials', () => {
     );
     assert.deepEqual(
       damaged,
-      ['broken', 'other'].map((name) => `${join(folder, `${name}.json`)} holds no credential of funkctl`),
+      ['broken', 'other'].map((name) => `${join(folder, `${name}.json`)} does not contain a funkctl credential`),
     );
   });
 
@@ -91,7 +92,7 @@ describe('files of credentials', () => {
   });
 
   it('are where other programs have their settings', () => {
-    assert.equal(credentialsFolder({ XDG_CONFIG_HOME: '/etc/me' }), '/etc/me/funkctl');
-    assert.match(credentialsFolder({}), /\/\.config\/funkctl$/);
+    assert.equal(credentialsFolder({ XDG_CONFIG_HOME: '/etc/me' }), join('/etc/me', 'funkctl'));
+    assert.ok(credentialsFolder({}).endsWith(join('.config', 'funkctl')));
   });
 });

@@ -55,9 +55,9 @@ describe('certificates of an own authority', () => {
     const theirs = new TestAuthority();
     const foreign = theirs.node('n1').material;
     write(foreign);
-    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not by an authority in .*ca\.crt/);
+    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not signed by a CA in .*ca\.crt/);
     write(ours.user('ann').material);
-    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not for servers and clients/);
+    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not valid for both server and client use/);
     assert.equal(certificates.identity.material.certificate, first.certificate);
     // As while an authority is exchanged.
     write(foreign);
@@ -66,20 +66,37 @@ describe('certificates of an own authority', () => {
     assert.equal(certificates.identity.material.certificate, foreign.certificate);
   });
 
+  it('stay when a new file is truncated, and the failure is counted', async () => {
+    const first = ours.node('n1').material;
+    write(first);
+    let onReloadFailed = (): void => undefined;
+    const counted = new Promise<void>((resolve) => {
+      onReloadFailed = resolve;
+    });
+    using certificates = await OwnCertificates.open(files, { ...options, onReloadFailed });
+    const timeout = setTimeout(() => assert.fail('the failure was not counted'), 60_000);
+    writeFileSync(caFile, ours.authority.certificate + new TestAuthority().authority.certificate.slice(0, 200));
+    writeFileSync(certFile, first.certificate.slice(0, -100));
+    assert.match((await certificates.readAgain()) ?? '', /ca\.crt has a certificate that is truncated or damaged/);
+    await counted;
+    clearTimeout(timeout);
+    assert.equal(certificates.identity.material.certificate, first.certificate);
+  });
+
   it('are refused with the name of the file that does not fit', async () => {
     await assert.rejects(
       OwnCertificates.open({ ...files, caFile: join(folder, 'none') }, options),
       /none cannot be read: ENOENT/,
     );
     write({ ...ours.node('n1').material, key: ours.node('n1').material.key });
-    await refused(/the key in .*tls\.key is not that of .*tls\.crt/);
+    await refused(/the key in .*tls\.key does not match the certificate in .*tls\.crt/);
     write(ours.node('n1', 'voter', { lifeMs: -1_000 }).material);
-    await refused(/tls\.crt has ended on/);
+    await refused(/tls\.crt expired on/);
     write({ ...ours.node('n1').material, key: 'x' });
-    await refused(/tls\.key holds no private key/);
+    await refused(/tls\.key does not contain an unencrypted PEM private key/);
     writeFileSync(certFile, 'x');
-    await refused(/tls\.crt holds no certificate/);
+    await refused(/tls\.crt does not contain a PEM certificate/);
     writeFileSync(caFile, 'x');
-    await refused(/ca\.crt holds no certificate/);
+    await refused(/ca\.crt does not contain a PEM certificate/);
   });
 });

@@ -113,7 +113,7 @@ describe('a secured port', () => {
     const root = ours.user('root').material;
     assert.match(String(await seen(foreign.node('n1'), root)), /certificate/);
     assert.match(String(await seen(ours.node('n1', 'voter', { lifeMs: -1_000 }), root)), /expired/);
-    assert.match(String(await seen(ours.user('n1'), root)), /purpose|not that of a node/);
+    assert.match(String(await seen(ours.user('n1'), root)), /purpose|not belong to a node/);
   });
 });
 

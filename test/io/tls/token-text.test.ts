@@ -22,7 +22,7 @@ describe('the text of a token', () => {
   it('is refused with the reason when it is something else, cut off or mistyped, and never quoted', () => {
     const { text } = newToken(certificate);
     assert.match(String(parseToken('hunter2')), /^is not a token/);
-    assert.match(String(parseToken(text.slice(0, -1))), /^is cut off/);
+    assert.match(String(parseToken(text.slice(0, -1))), /^is truncated/);
     const other = text.at(50) === 'a' ? 'b' : 'a';
     assert.equal(parseToken(text.slice(0, 50) + other + text.slice(51)), 'is mistyped: copy it again');
   });

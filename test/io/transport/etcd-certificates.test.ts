@@ -27,6 +27,6 @@ describe('the certificates for an etcd', () => {
 
   it('are refused when a file holds none: TLS would believe nobody, and say nothing', async () => {
     const caFile = fileWith('ca.pem', 'hallo\n');
-    await assert.rejects(EtcdCertificates.open({ caFile }, SILENT), /ca\.pem holds no certificate or key in PEM$/);
+    await assert.rejects(EtcdCertificates.open({ caFile }, SILENT), /ca\.pem does not contain a PEM certificate$/);
   });
 });

@@ -79,7 +79,7 @@ describe('the link to a standalone etcd', () => {
     member.refusal = { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' };
     using asker = await Asker.open([member]);
     const reason =
-      'etcdserver: permission denied: a node without a certificate wants to read the keys from /a/ up to /a0';
+      'etcdserver: permission denied: a node without a certificate needs permission to read the keys from /a/ up to /a0';
     assert.deepEqual(await asker.ask(), { kind: 'failed', reason, isRefused: true });
   });
 
@@ -89,7 +89,7 @@ describe('the link to a standalone etcd', () => {
     using asker = await Asker.open([one, other]);
     const answer = await asker.ask();
     assert.ok(answer.kind === 'failed' && answer.isRefused);
-    assert.match(answer.reason, /are of different etcd clusters: check --etcd-endpoints/);
+    assert.match(answer.reason, /belong to different etcd clusters: check --etcd-endpoints/);
     for (const { url } of [one, other]) assert.ok(answer.reason.includes(url));
   });
 
@@ -101,10 +101,10 @@ describe('the link to a standalone etcd', () => {
     assert.equal((await asker.ask()).kind, 'range');
     late.isSilent = false;
     await until('it is refused', () => asker.log.some((text) => text.startsWith(late.url)) || 'not yet', 10_000);
-    assert.match(asker.log.join(), /of another etcd cluster than the others, and not used/);
+    assert.match(asker.log.join(), /belongs to a different etcd cluster than the other endpoints and is ignored/);
     good.isSilent = true;
     const answer = await asker.ask();
-    assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: no answer in time`);
+    assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: no response in time`);
 
     using alone = await Asker.open([good, good]);
     assert.equal((await alone.ask()).kind, 'failed');

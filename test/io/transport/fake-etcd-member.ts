@@ -12,7 +12,7 @@ import type { RangeRequest__Output } from '../../../src/gen/etcdserverpb/RangeRe
 import type { RangeResponse } from '../../../src/gen/etcdserverpb/RangeResponse.ts';
 import type { WatchRequest__Output } from '../../../src/gen/etcdserverpb/WatchRequest.ts';
 import type { WatchResponse } from '../../../src/gen/etcdserverpb/WatchResponse.ts';
-import { findProtoFolder } from '../../../src/io/proto-folder.ts';
+import { ROOT } from '../../tools/source-tree.ts';
 
 interface WatchStream {
   on(event: 'data', listener: (request: WatchRequest__Output) => void): void;
@@ -38,7 +38,7 @@ export class FakeEtcdMember implements AsyncDisposable {
     const member = new FakeEtcdMember(clusterId);
     const loaded = loadSync('etcd/rpc.proto', {
       ...{ longs: Number, enums: String, defaults: true, oneofs: true },
-      includeDirs: [findProtoFolder()],
+      includeDirs: [`${ROOT}/proto`],
     });
     member.#server.addService(loaded['etcdserverpb.KV'] as ServiceDefinition, {
       Range: (_call: ServerUnaryCall<RangeRequest__Output, RangeResponse>, answer: sendUnaryData<RangeResponse>) =>

@@ -8,7 +8,8 @@ import { isPortRefused } from '../../../src/io/transport/port-refusal.ts';
 import { TcpStreams } from '../../../src/io/transport/tcp-streams.ts';
 import type { StreamId } from '../../../src/model/ids.ts';
 
-const HOST = '127.83.12.7';
+/** macOS configures only 127.0.0.1. */
+const HOST: string = process.platform === 'darwin' ? '127.0.0.1' : '127.83.12.7';
 const bytes = Uint8Array.of(0);
 
 test('a port is refused only when neither UDP nor TCP is open there', async () => {

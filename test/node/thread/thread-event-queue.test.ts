@@ -71,7 +71,7 @@ describe('the queue of a node in a thread of its own', () => {
     for (let i = 0; i < 1_000; i++) queue.sendEvent(warning(i));
     queue.send({ kind: 'answer', id: 1, value: undefined });
     for (let i = 1_000; i < 31_000; i++) queue.sendEvent(warning(i));
-    queue.sendEvent({ kind: 'stopped', reason: 'left in order', exitCode: 0 });
+    queue.sendEvent({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
     const told = takeAll();
     const events = told.filter((notice) => notice.kind === 'event');
     const forgotten = events.find(({ event }) => event.kind === 'eventsForgotten');

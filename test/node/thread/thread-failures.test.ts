@@ -39,7 +39,7 @@ describe('an error that crosses a thread', () => {
     assert.ok(come instanceof FunkError);
     assert.deepEqual([come.name, come.code], ['EndpointUnusableError', 'FUNK_ENDPOINT_UNUSABLE']);
     assert.equal((come as FunkError & { exitCode?: unknown }).exitCode, 78);
-    assert.match(come.message, /the port is taken/);
+    assert.match(come.message, /the port is already in use/);
     assert.deepEqual({ ...(come.cause as object) }, { code: 'EADDRINUSE', port: 7946 });
     assert.equal((come.cause as Error).message, 'bind EADDRINUSE 127.0.0.1:7946');
   });

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
 import { certified } from './users.ts';
+import { reportedMode } from '../../tools/platform-needs.ts';
 
 const ANN = { user: 'ann', node: undefined };
 const REFUSAL = { kind: 'forbidden', reason: 'user ann may not' } as const;
@@ -39,7 +40,7 @@ test('a file of its own has a line of JSON for each, and only its owner reads it
     const line = { time: '1970-01-01T00:00:00.000Z', address: '127.0.0.1:5', user: 'ann', method: 'S/A' };
     assert.deepEqual(JSON.parse(lines[0] ?? ''), { ...line, outcome: 'user ann may not', logIndex: 7 });
     assert.equal(lines.length, 2);
-    assert.equal((await stat(file)).mode & 0o777, 0o600);
+    assert.equal((await stat(file)).mode & 0o777, reportedMode(0o600));
     await rm(folder, { recursive: true });
     audit.add(certified('ann'), ANN, 'S/C', REFUSAL);
     await audit.written();

@@ -73,8 +73,8 @@ test('without a leader after its start, a secured node knows the certificate of 
   const access = new Users().node({ isSecured: true });
   assert.equal(access.refusal(certified('root'), OPERATE), undefined);
   assert.equal(access.standingOf(certified('root')).user, 'root');
-  assert.match(access.refusal(certified('ann'), OPERATE)?.reason ?? '', /had no leader since its start/);
-  assert.match(access.refusal(bearer(undefined), OPERATE)?.reason ?? '', /needs a certificate/);
+  assert.match(access.refusal(certified('ann'), OPERATE)?.reason ?? '', /had no leader since it started/);
+  assert.match(access.refusal(bearer(undefined), OPERATE)?.reason ?? '', /requires a certificate/);
 });
 
 test('a node that does not follow the store asks others', async () => {

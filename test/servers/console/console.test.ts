@@ -1,5 +1,7 @@
 /** The console's routes, over HTTP on loopback. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -18,6 +20,8 @@ import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { FakeAuthStore } from '../management/fake-auth-store.ts';
 import { LineLogger } from '../metrics/sample-node.ts';
+import { failTest } from '../../fake-failures.ts';
+import { until } from '../../peers/peer.ts';
 
 const members = ['n1', 'n2', 'n3'].map((name) => ({
   name,
@@ -51,6 +55,7 @@ describe('the console at the HTTP port', () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
     const console = new Console({
       handle,
+      reportFailure: failTest,
       files: new PageFiles(folder),
       version: '1.2.3',
       wall: () => 5,
@@ -61,7 +66,14 @@ describe('the console at the HTTP port', () => {
       ownNames: ['ops.example.com'],
     });
     const endpoint = { host: '127.0.0.1', port: 0 };
-    const server = await createHttpServer({ handle, endpoint, metrics: undefined, logger: new LineLogger(), console });
+    const server = await createHttpServer({
+      handle,
+      reportFailure: failTest,
+      endpoint,
+      metrics: undefined,
+      logger: new LineLogger(),
+      console,
+    });
     servers.push(server);
     return { handle, port: server.local.port, server };
   }
@@ -86,6 +98,26 @@ describe('the console at the HTTP port', () => {
       asked.on('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
     });
   }
+
+  it('frees the streams of pipelined requests when their connection closes', async () => {
+    const { handle, port } = await serve();
+    const quiet = handle.listenerCount;
+    const socket = connect(port, '127.0.0.1');
+    socket.write('GET /console/stream HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(3));
+    await once(socket, 'data');
+    socket.destroy();
+    await until('nothing follows the node', () => handle.listenerCount === quiet || 'a stream is open', 30_000);
+  });
+
+  it('refuses requests that protobuf cannot encode safely, and methods that every object has', async () => {
+    const { port } = await serve(OPEN_ACCESS, () => assert.fail('the request was passed on'));
+    const post = async (method: string, fields: unknown): Promise<number> =>
+      (await ask(port, '/console/ask', { 'content-type': 'application/json' }, 'POST', { method, request: fields }))
+        .status;
+    assert.equal(await post('funk.v1.Kv/Range', { key: { length: 2e9 } }), 400);
+    assert.equal(await post('funk.v1.Kv/Range', { key: JSON.parse(`${'['.repeat(100)}${']'.repeat(100)}`) }), 400);
+    assert.equal(await post('constructor', {}), 404);
+  });
 
   it('tells its own vitals under its own name alone, and none to other sites', async () => {
     const { port } = await serve();
@@ -136,7 +168,7 @@ describe('the console at the HTTP port', () => {
     const { port } = await serve();
     const named = await ask(port, '/console/stream', { host: 'evil.example.com:7950' });
     assert.equal(named.status, 421);
-    assert.match(named.body, /^evil\.example\.com is a name that anybody/);
+    assert.match(named.body, /host name evil\.example\.com, because anyone/);
     assert.equal((await ask(port, '/console/stream', { origin: 'http://evil.example.com' })).status, 403);
     assert.equal((await ask(port, '/console/stream', { host: 'Ops.example.com:443' })).status, 200);
   });
@@ -185,7 +217,10 @@ describe('the console at the HTTP port', () => {
       asked.map(({ method }) => method),
       ['funk.v1.Node/Drain', 'funk.v1.Node/PlanShards'],
     );
-    assert.match((await ask(port, '/console/ask', { 'content-type': 'application/json' }, 'POST', 7)).body, /send/);
+    assert.match(
+      (await ask(port, '/console/ask', { 'content-type': 'application/json' }, 'POST', 7)).body,
+      /the body must be/,
+    );
     const caller = JSON.parse((await ask(port, '/console/caller', { via: 'a proxy' })).body) as PageCaller;
     assert.deepEqual([caller.rights, caller.why === ''], [['read'], false]);
   });

@@ -8,5 +8,5 @@ import { FakeAuthStore } from '../management/fake-auth-store.ts';
 it('tells a reader who may not see keys what to do about it', async () => {
   const store = new FakeAuthStore();
   store.ask = (_, answered) => answered({ kind: 'refused', code: 'INVALID', reason: AUTH_ERRORS.permissionDenied });
-  await assert.rejects(tellKeys(store, '', 10), /No role of yours .* funkctl role grant/);
+  await assert.rejects(tellKeys(store, '', 10), /None of your roles grants access to .* funkctl role grant/);
 });

@@ -386,6 +386,6 @@ describe('--join', () => {
   it('tells which names did not resolve, and goes on with the others', async () => {
     const { endpoints, failures } = await resolveJoin(['nowhere', '10.0.0.2:5'], names);
     assert.deepEqual(endpoints, [{ host: '10.0.0.2', port: 5 }]);
-    assert.deepEqual(failures, ['nowhere: no such name (ENOTFOUND)']);
+    assert.deepEqual(failures, ['nowhere: host not found (ENOTFOUND)']);
   });
 });

@@ -44,3 +44,22 @@ test('users are enforced once root has its role, and until somebody ends that', 
   await reply(auth, '/etcdserverpb.Auth/AuthDisable', {});
   assert.equal((await reply(auth, '/etcdserverpb.Auth/AuthStatus', {})).enabled, false);
 });
+
+test('a hashed password is refused, and an empty password is stored as no password', async () => {
+  const context = contextOf();
+  const auth = authService(context);
+  const hashedPassword = Buffer.from(`$2a$10$${'a'.repeat(53)}`).toString('base64');
+  const hashes = (): string[] => context.store.auth.users.map(({ passwordHash }) => passwordHash);
+  const refusal = /^3 hashedPassword is not supported/;
+  assert.match(String(await replies(auth, '/etcdserverpb.Auth/UserAdd', { name: 'ann', hashedPassword })), refusal);
+  await reply(auth, '/etcdserverpb.Auth/UserAdd', { name: 'ann', password: 'secret' });
+  const before = hashes();
+  assert.match(
+    String(await replies(auth, '/etcdserverpb.Auth/UserChangePassword', { name: 'ann', hashedPassword })),
+    refusal,
+  );
+  assert.deepEqual(hashes(), before);
+  await reply(auth, '/etcdserverpb.Auth/UserChangePassword', { name: 'ann' });
+  await reply(auth, '/etcdserverpb.Auth/UserAdd', { name: 'bob' });
+  assert.deepEqual(hashes(), ['', '']);
+});

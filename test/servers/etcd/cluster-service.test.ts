@@ -70,7 +70,7 @@ test('what a funknode does otherwise is refused with what to do instead', async 
   assert.match(String(await replies(cluster, add, { peerURLs: unknown, isLearner: true })), /--role non-voter/);
   const [update, ID] = ['/etcdserverpb.Cluster/MemberUpdate', idOf('n2')] as const;
   assert.equal((await reply(cluster, update, { ID, peerURLs: known })).members.length, 3);
-  assert.match(String(await replies(cluster, update, { ID, peerURLs: unknown })), /start n2 again with another/);
+  assert.match(String(await replies(cluster, update, { ID, peerURLs: unknown })), /start n2 with a different/);
   assert.equal(
     await replies(cluster, '/etcdserverpb.Cluster/MemberPromote', { ID }),
     '9 can only promote a learner member',

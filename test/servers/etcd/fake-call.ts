@@ -2,7 +2,8 @@
 import type { Peer } from '../../../src/model/access.ts';
 import { Metadata } from '../../../src/servers/grpc/metadata.ts';
 import type { GrpcCall } from '../../../src/servers/grpc/grpc-call.ts';
-import type { GrpcStatus } from '../../../src/servers/grpc/status.ts';
+import { type GrpcStatus, INTERNAL_ERROR } from '../../../src/servers/grpc/status.ts';
+import { failTest } from '../../fake-failures.ts';
 
 export class FakeCall implements GrpcCall {
   readonly path = '/test';
@@ -37,6 +38,11 @@ export class FakeCall implements GrpcCall {
   reply(message: Uint8Array): void {
     this.send(message);
     this.end();
+  }
+
+  fail(error: unknown): void {
+    failTest(error, this.path);
+    this.end(INTERNAL_ERROR);
   }
 
   end(status: GrpcStatus = { code: 0, message: '' }): void {

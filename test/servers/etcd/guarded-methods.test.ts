@@ -236,3 +236,48 @@ test('each method without a user is refused, but for those that tell how to log 
     assert.deepEqual(await call.status, { code: 3, message: 'etcdserver: user name is empty' }, path);
   }
 });
+
+test('compaction requires the root role', async () => {
+  const clients = await secured();
+  assert.equal(await clients.try('ann', `${KV}/Compact`, { revision: 2 }), DENIED);
+  assert.equal(await clients.try('root', `${KV}/Compact`, { revision: 2 }), 'done');
+});
+
+test('a lease is renewed or revoked only by a user who may write its keys', async () => {
+  const clients = await secured();
+  await clients.add('reader', 'read a-z');
+  const grant = async (user: string, key?: Uint8Array): Promise<string> => {
+    const lease = await clients.ask(user, '/etcdserverpb.Lease/LeaseGrant', { TTL: 60 });
+    assert(typeof lease !== 'string');
+    if (key !== undefined) assert.equal(await clients.try(user, `${KV}/Put`, { key, lease: lease.ID }), 'done');
+    return lease.ID;
+  };
+  const renew = async (user: string, ID: string): Promise<string> => {
+    const method = clients.methods.get('/etcdserverpb.Lease/LeaseKeepAlive');
+    assert(method?.kind === 'stream');
+    const call = await clients.call('/etcdserverpb.Lease/LeaseKeepAlive', user);
+    method.open(call);
+    call.onMessage?.(encodeMessage('etcdserverpb.LeaseKeepAliveRequest', { ID }));
+    call.onEnd?.();
+    return (await call.status).message.replace('etcdserver: ', '') || 'done';
+  };
+  const shared = await grant('root', b);
+  const cases = [
+    ['ann', await grant('root', c), DENIED],
+    ['ann', await grant('root'), 'done'],
+    ['reader', shared, DENIED],
+    ['ann', shared, 'done'],
+    ['reader', await grant('ann'), DENIED],
+    ['reader', await grant('reader'), 'done'],
+  ] as const;
+  for (const [user, ID, expected] of cases) {
+    assert.equal(await renew(user, ID), expected);
+    assert.equal(await clients.try(user, '/etcdserverpb.Lease/LeaseRevoke', { ID }), expected);
+  }
+});
+
+test('an empty password never logs in, even if an older version stored its hash', async () => {
+  const clients = await secured();
+  await clients.users.setPassword('ann', '');
+  assert.equal(await clients.access.logIn('ann', ''), undefined);
+});

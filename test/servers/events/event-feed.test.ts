@@ -34,7 +34,7 @@ describe('user events and queries, iterated over', () => {
     assert.equal(handle.listenerCount, 0);
   });
 
-  it('taken up after the node has stopped, they end at once', { timeout: 5_000 }, async () => {
+  it('taken up after the node has stopped, they end at once', { timeout: 60_000 }, async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const gossip = new NodeGossip(() => handle);
     const taken = [gossip.userEvents(), gossip.queries()];

@@ -14,6 +14,9 @@ import type { Member } from '../../../src/model/member.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { failTest } from '../../fake-failures.ts';
+import { until } from '../../peers/peer.ts';
+import { skipOnWindows } from '../../tools/platform-needs.ts';
 
 function member(name: string, tags: readonly (readonly [string, string])[] = []): Member {
   return {
@@ -59,7 +62,7 @@ describe('events for handlers', () => {
   it('19.2: come as one per burst, the newest of each member, and nothing that was told before', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
-    const events = new AgentEvents(AS_AGENTS);
+    const events = new AgentEvents(AS_AGENTS, failTest);
     events.subscribe((event) => told.push(event));
     const brief = (): string[] =>
       told
@@ -87,7 +90,7 @@ describe('events for handlers', () => {
   it('19.2: user events of one name are told by their newest, others at once', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
-    const events = new AgentEvents(AS_AGENTS);
+    const events = new AgentEvents(AS_AGENTS, failTest);
     events.subscribe((event) => told.push(event));
     events.note(userEvent('deploy', 4));
     events.note(userEvent('deploy', 7));
@@ -106,7 +109,7 @@ describe('events for handlers', () => {
   it('are told at once where a period is 0', () => {
     const told: string[] = [];
     const off = { windowMs: 3_000, quietMs: 0 };
-    const events = new AgentEvents({ members: off, users: { windowMs: 0, quietMs: 1_000 } });
+    const events = new AgentEvents({ members: off, users: { windowMs: 0, quietMs: 1_000 } }, failTest);
     const unsubscribe = events.subscribe((one) => told.push('members' in one ? one.event : one.name));
     events.note({ kind: 'memberJoined', member: member('a') });
     events.note(userEvent('deploy', 1));
@@ -120,7 +123,7 @@ describe('events for handlers', () => {
   it('are told before their time rather than that they fill memory', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
-    const events = new AgentEvents(AS_AGENTS);
+    const events = new AgentEvents(AS_AGENTS, failTest);
     events.subscribe((event) => told.push(event));
     for (let i = 0; i < 3_000; i++) events.note(userEvent(`name-${i}`, i));
     assert.equal(told.length, 2 * 1_025, 'all of what was gathered, twice');
@@ -145,7 +148,7 @@ describe('events for handlers', () => {
   });
 });
 
-describe('handler scripts', () => {
+describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'funknode-handlers-'));
   after(() => rmSync(folder, { recursive: true }));
 
@@ -161,10 +164,55 @@ describe('handler scripts', () => {
     const parsed = parseHandlerSpec(spec);
     assert.ok(typeof parsed !== 'string');
     const soon = { windowMs: 5, quietMs: 1 };
-    const events = new AgentEvents({ members: soon, users: soon });
+    const events = new AgentEvents({ members: soon, users: soon }, failTest);
     handle.subscribe((event) => events.note(event));
-    return new HandlerScripts({ handle, specs: [parsed], logger, events: events.subscribe });
+    return new HandlerScripts({ handle, reportFailure: failTest, specs: [parsed], logger, events: events.subscribe });
   }
+
+  /** Delivers events in one tick, and resolves with the name that the handler saw in a query. */
+  async function nameSeen(earlier: readonly NodeEvent[], name: string): Promise<string> {
+    let seen = '';
+    const handle = new FakeNodeHandle(fakeView({ id: 'n1' }), {
+      gossip: async ({ request }) => {
+        if (request.kind === 'respond') seen = Buffer.from(request.payload).toString();
+        return { kind: 'done' };
+      },
+    });
+    const scripts = run('query=printf %s "$SERF_QUERY_NAME"', handle);
+    const query = {
+      kind: 'queryAsked',
+      token: 3,
+      lamportTime: 9,
+      payload: utf8(''),
+      source: 'x',
+      deadline: 0,
+    } as const;
+    for (const event of [...earlier, { ...query, name }]) handle.emit(event);
+    await until('the handler answers', () => seen !== '' || warnings.join(), 30_000);
+    await scripts.close();
+    return seen;
+  }
+
+  it('escapes a NUL in the name of an event, which no environment can hold', async () => {
+    assert.equal(await nameSeen([], 'a\0b'), 'a\\0b');
+  });
+
+  it('runs for an event that follows, in the same tick, one that no handler wants', async () => {
+    assert.equal(await nameSeen([{ ...userEvent('other', 1), coalesce: false } as NodeEvent], 'load'), 'load');
+  });
+
+  it('goes on with the next event when a script cannot be started', async () => {
+    const query = {
+      kind: 'queryAsked',
+      token: 2,
+      lamportTime: 8,
+      payload: utf8(''),
+      source: 'x',
+      deadline: 0,
+    } as const;
+    assert.equal(await nameSeen([{ ...query, name: 'x'.repeat(4_000_000) }], 'load'), 'load');
+    assert.match(warnings.at(-1) ?? '', /could not be run: spawn E2BIG/);
+  });
 
   /** Resolves with the answer that was given to the query. */
   async function asked(spec: string, payload = ''): Promise<string | undefined> {
@@ -208,13 +256,13 @@ describe('handler scripts', () => {
 
   it('do not answer when they fail; that is told', async () => {
     assert.equal(await asked('query=echo sorry; exit 3'), undefined);
-    assert.match(warnings.at(-1) ?? '', /ended with 3: sorry/);
+    assert.match(warnings.at(-1) ?? '', /exited with code 3: sorry/);
   });
 
   it('that print too much are cut to the last 8 KiB, which is told', async () => {
     const answer = await asked('query=head -c 20000 /dev/zero; echo end');
     assert.deepEqual([answer?.length, answer?.endsWith('end\n')], [8_192, true]);
-    assert.match(warnings.at(-1) ?? '', /printed 11812 bytes more than the 8192 that are kept/);
+    assert.match(warnings.at(-1) ?? '', /output limit of 8192 bytes by 11812 bytes/);
   });
 
   it('are told of members line by line, with tabs and line ends escaped', async () => {

@@ -68,13 +68,13 @@ describe('the history of a node', () => {
         ['drain', 'n2', 3],
       ],
     );
-    assert.match(notes.at(-1)?.text ?? '', /n2 stops, was drained or excluded, or was late for its lease$/);
+    assert.match(notes.at(-1)?.text ?? '', /n2 is stopping, was drained or excluded, or renewed its lease too late$/);
     tell(mapOf(['n1', 'n4'], [0, 1, 0, 1]));
     tell(mapOf(['n1'], [0, 0, 0, 0]));
-    assert.match(notes.at(-1)?.text ?? '', /2 of 4 shards.*n4 has an application that fails its check$/);
+    assert.match(notes.at(-1)?.text ?? '', /2 of 4 shards.*n4 has an application that is failing its health check$/);
     handle.change({ role: 'Follower' });
     tell(mapOf(['n2'], [0, 0, 0, 0]));
-    assert.match(notes.at(-1)?.text ?? '', /4 of 4 shards.*n1 failed or stops, or was drained or excluded; n2 new/);
+    assert.match(notes.at(-1)?.text ?? '', /4 of 4 shards.*n1 failed, is stopping, or was drained or excluded; n2 new/);
   });
 
   it('has a repeated warning once', () => {
@@ -116,9 +116,9 @@ describe('the files of the history', () => {
     let at = 0;
     const history = new HistoryFile({ folder: undefined, onFailure: assert.fail, wall: () => at });
     for (let i = 0; i < 150; i++) history.note({ kind: 'refusal', text: 'no' });
-    history.note({ kind: 'member', text: 'n2 is here' });
+    history.note({ kind: 'member', text: 'n2 joined' });
     at = 60_000;
-    history.note({ kind: 'member', text: 'n3 is here' });
+    history.note({ kind: 'member', text: 'n3 joined' });
     const texts = (await history.read()).map(({ text }) => text);
     assert.equal(texts.length, 103);
     assert.match(texts[101] ?? '', /^50 more events/);

@@ -22,7 +22,7 @@ describe('a call', () => {
     assert.match(endOf(headers(1, HOLD), frame('data', END, 1, two)), /^13 more than one message/);
     assert.match(endOf(headers(1, HOLD), frame('data', 0, 1, two)), /^13 more than one message/);
     assert.match(endOf(headers(1, HOLD), frame('data', END, 1)), /^13 no message/);
-    assert.match(endOf(headers(1, HOLD), frame('data', END, 1, message('abc').subarray(0, 7))), /^13 .*cut off/);
+    assert.match(endOf(headers(1, HOLD), frame('data', END, 1, message('abc').subarray(0, 7))), /^13 .*truncated/);
     const client = FrameClient.open();
     client.send(headers(1, HOLD), frame('data', 0, 1, message('a')));
     assert.deepEqual(client.log, []);

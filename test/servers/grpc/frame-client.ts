@@ -5,6 +5,7 @@ import { FrameReader } from '../../../src/servers/grpc/http2/frame-reader.ts';
 import { HpackDecoder } from '../../../src/servers/grpc/http2/hpack-decoder.ts';
 import { ERROR, FLAG, FRAME, PREFACE } from '../../../src/servers/grpc/http2/protocol.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from '../../../src/servers/grpc/limits.ts';
+import { failTest } from '../../fake-failures.ts';
 
 export const SAY = '/test.Test/Say';
 export const HOLD = '/test.Test/Hold';
@@ -100,6 +101,7 @@ export class FrameClient {
       limits: { ...DEFAULT_LIMITS, ...limits },
       peer: { address: '127.0.0.1:1', identity: undefined },
       onOutput: () => undefined,
+      reportFailure: failTest,
       now: this.now,
     });
   }

@@ -3,10 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type CallOptions, Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { until } from '../../peers/peer.ts';
+import { skipUnderWine } from '../../tools/platform-needs.ts';
 import { AUTHORITY } from '../routing/certificates.ts';
 import { CHAT, ECHO, HOLD, POUR, SUM, TestServer } from './test-server.ts';
 
 const PATIENCE_MS = 20_000;
+/** For hundreds of calls, Node.js's HTTP/2 client makes one write with that many buffers. */
+const MANY_CALLS = { skip: skipUnderWine('socket writes of more than 1,024 buffers') };
 const same = (bytes: Buffer): Buffer => bytes;
 
 function unary(client: Client, path: string, request: Buffer, options: CallOptions = {}): Promise<Buffer> {
@@ -33,7 +36,7 @@ function open(server: TestServer): Client & Disposable {
 }
 
 describe('grpc-js as client', () => {
-  it('makes unary calls of every size, and hundreds at once', async () => {
+  it('makes unary calls of every size, and hundreds at once', MANY_CALLS, async () => {
     await using server = await TestServer.start();
     using client = open(server);
     for (const size of [0, 1, 8_192, 16_379, 16_380, 65_530, 65_531, 1_400_000]) {
@@ -58,7 +61,7 @@ describe('grpc-js as client', () => {
     assert.equal(String(await unary(client, ECHO, Buffer.from('goes on'))), 'goes on');
   });
 
-  it('cancels calls, and gives them a deadline', async () => {
+  it('cancels calls, and gives them a deadline', MANY_CALLS, async () => {
     await using server = await TestServer.start();
     using client = open(server);
     const late = unary(client, HOLD, Buffer.alloc(0), { deadline: Date.now() + 200 });

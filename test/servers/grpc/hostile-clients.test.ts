@@ -36,7 +36,7 @@ describe('a connection ends', () => {
   it('when it does not begin as HTTP/2 does', () => {
     const client = new FrameClient();
     client.send(Buffer.from('PRI * HTTP/2.0\r\n\r\nXX'));
-    assert.equal(client.fault, 'protocol: no preface of HTTP/2');
+    assert.equal(client.fault, 'protocol: missing HTTP/2 preface');
     const eager = new FrameClient();
     eager.send(PREFACE, call(1, SAY, ''));
     assert.equal(eager.fault, 'protocol: the first frame is not SETTINGS');
@@ -44,26 +44,26 @@ describe('a connection ends', () => {
 
   it('at frames that cannot be', () => {
     const wrong: readonly (readonly [string, ...Buffer[]])[] = [
-      ['protocol: a client opens odd streams', headers(2, SAY)],
+      ['protocol: client stream ids must be odd', headers(2, SAY)],
       ['protocol: DATA for a stream that is not open', frame('data', 0, 1)],
       ['protocol: DATA for a stream that is not open', frame('data', 0, 0)],
       ['protocol: RST_STREAM for a stream that is not open', frame('rstStream', 0, 1, numbers(8))],
       ['protocol: WINDOW_UPDATE for a stream that is not open', frame('windowUpdate', 0, 1, numbers(8))],
-      ['protocol: WINDOW_UPDATE of nothing', frame('windowUpdate', 0, 0, numbers(0))],
-      ['protocol: SETTINGS for a stream', frame('settings', 0, 1)],
-      ['protocol: PING for a stream', frame('ping', 0, 1, Buffer.alloc(8))],
-      ['protocol: a client cannot push', frame('pushPromise', 0, 1)],
+      ['protocol: WINDOW_UPDATE with an increment of 0', frame('windowUpdate', 0, 0, numbers(0))],
+      ['protocol: SETTINGS with a nonzero stream id', frame('settings', 0, 1)],
+      ['protocol: PING with a nonzero stream id', frame('ping', 0, 1, Buffer.alloc(8))],
+      ['protocol: a client must not send PUSH_PROMISE', frame('pushPromise', 0, 1)],
       ['protocol: ENABLE_PUSH is neither 0 nor 1', setting(SETTING.enablePush, 2)],
       ['protocol: MAX_FRAME_SIZE is out of range', setting(SETTING.maxFrameSize, 16_383)],
       ['protocol: more padding than payload', frame('headers', FLAG.endHeaders | FLAG.padded, 1, Buffer.from([9, 1]))],
       ['protocol: more padding than payload', frame('headers', FLAG.endHeaders | FLAG.padded, 1)],
-      ['protocol: HEADERS are too short', frame('headers', FLAG.endHeaders | FLAG.priority, 1, Buffer.alloc(4))],
-      ['frameSize: PING of a wrong size', frame('ping', 0, 0, Buffer.alloc(7))],
-      ['frameSize: SETTINGS of a wrong size', frame('settings', 0, 0, Buffer.alloc(5))],
-      ['frameSize: SETTINGS of a wrong size', frame('settings', FLAG.ack, 0, Buffer.alloc(6))],
-      ['frameSize: WINDOW_UPDATE of a wrong size', frame('windowUpdate', 0, 0, Buffer.alloc(5))],
-      ['frameSize: RST_STREAM of a wrong size', frame('rstStream', 0, 1, Buffer.alloc(5))],
-      ['frameSize: PRIORITY of a wrong size', frame('priority', 0, 1, Buffer.alloc(4))],
+      ['protocol: HEADERS frame is too short', frame('headers', FLAG.endHeaders | FLAG.priority, 1, Buffer.alloc(4))],
+      ['frameSize: invalid PING frame size', frame('ping', 0, 0, Buffer.alloc(7))],
+      ['frameSize: invalid SETTINGS frame size', frame('settings', 0, 0, Buffer.alloc(5))],
+      ['frameSize: invalid SETTINGS frame size', frame('settings', FLAG.ack, 0, Buffer.alloc(6))],
+      ['frameSize: invalid WINDOW_UPDATE frame size', frame('windowUpdate', 0, 0, Buffer.alloc(5))],
+      ['frameSize: invalid RST_STREAM frame size', frame('rstStream', 0, 1, Buffer.alloc(5))],
+      ['frameSize: invalid PRIORITY frame size', frame('priority', 0, 1, Buffer.alloc(4))],
     ];
     for (const [expected, ...frames] of wrong) assert.equal(faultOf(frames), expected);
   });
@@ -72,13 +72,13 @@ describe('a connection ends', () => {
     const open = frame('headers', 0, 1, head(SAY));
     assert.equal(faultOf([open, frame('ping', 0, 0)]), 'protocol: a header block is not continued');
     assert.equal(faultOf([open, frame('continuation', 0, 3)]), 'protocol: a header block is not continued');
-    assert.equal(faultOf([frame('continuation', 0, 1)]), 'protocol: CONTINUATION of nothing');
+    assert.equal(faultOf([frame('continuation', 0, 1)]), 'protocol: unexpected CONTINUATION frame');
     const coded = Buffer.from('8200016184ffffffff', 'hex');
     assert.match(faultOf([frame('headers', FLAG.endHeaders, 1, coded)]) ?? '', /^compression: /);
     const more = frame('continuation', 0, 1, Buffer.alloc(10_000));
     assert.equal(faultOf([open, more, more]), 'enhanceYourCalm: the header block is too large');
     const empty = times(6_000, () => frame('continuation', 0, 1));
-    assert.equal(faultOf([open, ...empty]), 'enhanceYourCalm: too many frames that carry nothing');
+    assert.equal(faultOf([open, ...empty]), 'enhanceYourCalm: too many empty frames');
     // 100 fields of 100 bytes, each one byte long after the first.
     const kept = block({ x: 'y'.repeat(100) });
     kept[0] = 0x40;
@@ -98,7 +98,7 @@ describe('a connection ends', () => {
   });
 
   it('at floods', () => {
-    const flood = 'enhanceYourCalm: too many frames that carry nothing';
+    const flood = 'enhanceYourCalm: too many empty frames';
     const ping = frame('ping', 0, 0, Buffer.alloc(8));
     assert.equal(faultOf(times(6_000, () => ping)), flood);
     assert.equal(faultOf(times(6_000, () => frame('settings', 0, 0))), flood);
@@ -142,11 +142,11 @@ describe('a connection ends', () => {
     silent.wait(4_900);
     assert.equal(silent.fault, undefined);
     silent.wait(1_100);
-    assert.equal(silent.fault, 'enhanceYourCalm: headers did not come in time');
+    assert.equal(silent.fault, 'enhanceYourCalm: headers did not arrive in time');
     const slow = FrameClient.open();
     slow.send(frame('headers', 0, 1, head(SAY)));
     slow.wait(6_000);
-    assert.equal(slow.fault, 'enhanceYourCalm: headers did not come in time');
+    assert.equal(slow.fault, 'enhanceYourCalm: headers did not arrive in time');
     const idle = FrameClient.open({ idleMs: 60_000 });
     idle.send(headers(1, CHAT));
     idle.wait(120_000);
@@ -205,7 +205,7 @@ describe('a call ends', () => {
     const replies = client.replies();
     assert.deepEqual([replies.get(1)?.end, replies.get(3)?.end, replies.get(5)?.end], [undefined, undefined, '4']);
     client.wait(9_000);
-    assert.equal(client.endOf(1), '4 the rest of the request did not come');
+    assert.equal(client.endOf(1), '4 the rest of the request did not arrive');
     assert.equal(client.connection.callCount, 1);
   });
 
@@ -215,8 +215,9 @@ describe('a call ends', () => {
     const large = Buffer.alloc(60_000);
     assert.equal(client.held[0]?.send(large), false);
     client.held[0]?.send(large);
-    client.send(call(3, SAY, 'small'));
-    assert.equal(client.endOf(3), '8 the client does not read its replies');
+    client.send(call(3, SAY, 'x'.repeat(5_000)), call(5, SAY, 'small'));
+    assert.match(client.endOf(3), /^8 the client is not reading its responses: the request was executed/);
+    assert.equal(client.endOf(5), 'undefined', 'a small reply, such as that of a put, waits for the client');
     client.held[0]?.send(large);
     assert.deepEqual(client.log, ['cancelled']);
     assert.ok(client.connection.sender.unsentBytes < 130_000);

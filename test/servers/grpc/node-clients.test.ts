@@ -11,6 +11,7 @@ import { PREFACE, SETTING } from '../../../src/servers/grpc/http2/protocol.ts';
 import { until } from '../../peers/peer.ts';
 import { call, frame, headers, message, numbers, SAY, setting } from './frame-client.ts';
 import { CHAT, ECHO, TestServer } from './test-server.ts';
+import { failTest } from '../../fake-failures.ts';
 
 const PATIENCE_MS = 10_000;
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' } as const;
@@ -143,6 +144,7 @@ describe('clients of Node.js', () => {
     const grpc = new GrpcServer({
       methods: new Map([[SAY, method]]),
       limits: { unreadMs: 100, unreadBytes: 1_000_000 },
+      reportFailure: failTest,
     });
     const socket = new Stuck();
     grpc.accept(socket);

@@ -28,7 +28,8 @@ describe('shortcuts of a socket', () => {
         queued += 1;
       }
     }
-    assert.ok(sent.length > queued, 'some were written directly');
+    // Sockets have no descriptor on Windows, so every write takes the usual way there.
+    assert.equal(sent.length > queued, process.platform !== 'win32', 'some were written directly');
     near.end();
     readDirectly(far, (bytes) => {
       assert.equal(far.isPaused(), false);

@@ -6,6 +6,8 @@ import type { GrpcCall, GrpcMethod } from '../../../src/servers/grpc/grpc-call.t
 import { GrpcServer } from '../../../src/servers/grpc/grpc-server.ts';
 import type { GrpcLimits } from '../../../src/servers/grpc/limits.ts';
 import { NODE_CERTIFICATE, NODE_KEY } from '../routing/certificates.ts';
+import { failTest } from '../../fake-failures.ts';
+import type { ReportFailure } from '../../../src/model/contained-failures.ts';
 
 export const ECHO = '/test.Test/Echo';
 /** Never answers; what becomes of it is in {@link TestServer.log}. */
@@ -21,6 +23,7 @@ export interface TestServerOptions {
   readonly limits?: Partial<GrpcLimits>;
   readonly methods?: readonly (readonly [string, GrpcMethod])[];
   readonly isTls?: boolean;
+  readonly reportFailure?: ReportFailure;
 }
 
 export class TestServer implements AsyncDisposable {
@@ -29,7 +32,7 @@ export class TestServer implements AsyncDisposable {
   readonly #net: Server;
   readonly #http: HttpServer;
 
-  private constructor({ limits = {}, methods = [], isTls = false }: TestServerOptions) {
+  private constructor({ limits = {}, methods = [], isTls = false, reportFailure = failTest }: TestServerOptions) {
     this.#http = createHttpServer({ headersTimeout: 300, connectionsCheckingInterval: 50 }, (request, response) => {
       let size = 0;
       request.on('data', (bytes: Buffer) => (size += bytes.length));
@@ -42,7 +45,7 @@ export class TestServer implements AsyncDisposable {
       [POUR, { kind: 'unary', handle: (call, request) => pour(call, Number(Buffer.from(request).toString())) }],
       [CHAT, { kind: 'stream', open: chat }],
     ];
-    this.grpc = new GrpcServer({ methods: new Map([...own, ...methods]), http: this.#http, limits });
+    this.grpc = new GrpcServer({ methods: new Map([...own, ...methods]), http: this.#http, limits, reportFailure });
     const accept = (socket: Socket): void => this.grpc.accept(socket);
     const tls = { key: NODE_KEY, cert: NODE_CERTIFICATE, ALPNProtocols: ['http/1.1', 'h2'] };
     this.#net = isTls ? createTlsServer(tls, accept) : createServer({ noDelay: true }, accept);

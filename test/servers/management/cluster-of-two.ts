@@ -9,6 +9,7 @@ import type { NodeView } from '../../../src/model/node-view.ts';
 import { TAG_EP_SERF } from '../../../src/model/tags.ts';
 import type { LogLevel, Logger } from '../../../src/model/ports/logger.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { failTest } from '../../fake-failures.ts';
 
 export const LOOPBACK = { host: '127.0.0.1', port: 0 };
 
@@ -39,7 +40,7 @@ export async function serve(
   handle: FakeNodeHandle,
   options: Partial<ManagementServerOptions> = {},
 ): Promise<ServedNode> {
-  const server = await createManagementServer({ handle, endpoint: LOOPBACK, ...options });
+  const server = await createManagementServer({ handle, reportFailure: failTest, endpoint: LOOPBACK, ...options });
   return { handle, server, address: formatEndpoint(server.endpoint) };
 }
 

@@ -357,11 +357,11 @@ describe('forwarding to the leader', () => {
     await cluster.leader.server.close();
     const silent = await ask(cluster.follower, 'StepDown');
     assert.equal(codeOf(silent), 'NO_LEADER');
-    assert.match(String((silent['error'] as Answer)['message']), /n1.*does not answer/);
+    assert.match(String((silent['error'] as Answer)['message']), /n1.*is not responding/);
     cluster.follower.handle.change(fakeView({ id: 'n2', leader: 'n1' }));
     const unpublished = await ask(cluster.follower, 'StepDown');
     assert.equal(codeOf(unpublished), 'NO_LEADER');
-    assert.match(String((unpublished['error'] as Answer)['message']), /no management endpoint/);
+    assert.match(String((unpublished['error'] as Answer)['message']), /does not publish a management endpoint/);
   });
 
   it('finds the new leader after a change', async () => {

@@ -17,6 +17,7 @@ import type { Ended } from '../../tools/hosted-program.ts';
 import { type ServedNode, serve } from './cluster-of-two.ts';
 import { FakeAuthStore } from './fake-auth-store.ts';
 import { again } from './funkctl-program.ts';
+import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
 
 const ours = new TestAuthority();
 const home = mkdtempSync(join(tmpdir(), 'funkctl-home-'));
@@ -56,12 +57,12 @@ describe('funkctl and a secured node', () => {
     const unknown = await funkctl('status');
     assert.deepEqual([unknown.code, unknown.out], [1, '']);
     assert.match(unknown.err, /no credential: log in with "funkctl --endpoint [\d.:]+ login" and a token/);
-    assert.match(unknown.err, /if nobody has one, run "funknode recover admin DATA_DIR"/);
+    assert.match(unknown.err, /run "funknode recover admin DATA_DIR"/);
     const text = tokenFor('ann');
     const wrong: [string, RegExp][] = [
-      [text.slice(0, -1), /cut off or mistyped/],
-      ['/nowhere', /neither a token.* nor a file/],
-      [newToken(new TestAuthority().authority.certificate).text, /belongs to another cluster than the token/],
+      [text.slice(0, -1), /truncated or mistyped/],
+      ['/nowhere', /neither a token.* nor an existing file/],
+      [newToken(new TestAuthority().authority.certificate).text, /belongs to a different cluster than the token/],
     ];
     for (const [token, reason] of wrong) assert.match((await funkctl('login', '--token', token)).err, reason);
   });
@@ -69,11 +70,11 @@ describe('funkctl and a secured node', () => {
   it('a token makes a credential, which all commands find; another user does not destroy it', async () => {
     assert.match(
       (await loggedIn('root')).out,
-      /^You are root in cluster shop\. Your credential is in .*shop\.json\.\n$/,
+      /^Logged in as root to cluster shop\. Your credential is in .*shop\.json\.\n$/,
     );
     // Not before: a refused login ends its process at once, and the node may count that connection a little later.
     const { connectionsMalformed } = node.server.stats();
-    assert.match((await funkctl('status')).out, /Certificate: +ends in 89 days/);
+    assert.match((await funkctl('status')).out, /Certificate: +expires in 89d/);
     const other = { host: '127.0.0.3', port: 7948 };
     const members = [
       { name: 'n1', management: node.server.endpoint },
@@ -89,13 +90,15 @@ describe('funkctl and a secured node', () => {
     assert.equal(Math.round(days), 90, 'a certificate is renewed once half of its time is over');
     assert.match((await funkctl('token', 'create', '--once')).out, /^fnk1-[a-z2-7-]+\n$/);
     assert.match((await funkctl('token', 'list')).out, /^\w{8} node voter 23h59m +once$/m);
-    assert.match((await loggedIn('ann')).out, /That of root is kept: .*shop\.json\.root/);
+    assert.match((await loggedIn('ann')).out, /credential of root was kept: .*shop\.json\.root/);
     assert.equal(node.server.stats().connectionsMalformed, connectionsMalformed, 'the node sees no attack in this');
-    assert.match((await funkctl('logout')).out, /You are ann in cluster shop no more/);
+    assert.match((await funkctl('logout')).out, /Logged out ann from cluster shop/);
     assert.equal((await funkctl('members')).code, 1);
   });
 
-  it('tells a node that is silent from one that answers without TLS, and sends nothing to either', async () => {
+  it('tells a node that is silent from one that answers without TLS, and sends nothing to either', {
+    skip: skipWithoutLoopback('127.0.0.2'),
+  }, async () => {
     const plain = createServer((socket) => socket.destroy());
     await once(plain.listen(0, '127.0.0.2'), 'listening');
     const address = `127.0.0.2:${(plain.address() as AddressInfo).port}`;
@@ -105,11 +108,11 @@ describe('funkctl and a secured node', () => {
     const ask = (): Promise<Ended> => again(['-e', address, 'status'], { XDG_CONFIG_HOME: elsewhere });
     const open = await ask();
     assert.equal(open.code, 1);
-    assert.match(open.err, /does not answer by TLS, and .*shop\.json says/);
+    assert.match(open.err, /does not respond over TLS.*shop\.json .*secured cluster/);
     plain.close();
     await once(plain, 'close');
     const silent = await ask();
     assert.equal(silent.code, 3);
-    assert.match(silent.err, /^funkctl: 127\.0\.0\.2:\d+: nobody listens there \(ECONNREFUSED\): start the node/);
+    assert.match(silent.err, /^funkctl: 127\.0\.0\.2:\d+: connection refused \(ECONNREFUSED\): start the node/);
   });
 });

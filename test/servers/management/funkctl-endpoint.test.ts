@@ -55,7 +55,7 @@ describe('funkctl at an endpoint that was not meant', () => {
       'ep.serf': 'a gossip port',
       'ep.raft': 'the Raft port',
       'ep.http': 'the HTTP port',
-      'ep.client': 'a port for clients of etcd',
+      'ep.client': 'an etcd client port',
     };
     for (const [name, words] of Object.entries(ports))
       for (const verb of [['status'], ['kv', 'get', 'a']]) {

@@ -121,7 +121,7 @@ describe('funkctl: showing', () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', members })));
     const { out, err } = await again(['-e', node.address, 'members']);
     assert.equal(rows(out)[2]?.[1], 'NonVoter');
-    assert.match(err, /^Ready to vote when a further node has joined, .*: n2\. The number of voters is odd\.\n$/);
+    assert.match(err, /^Waiting to become voters: n2\. .* odd, .*another node must join.*\n$/);
     const nobodyVotes = members.map((member) => ({ ...member, raft: 'Staging' as const }));
     node.handle.change({ ...fakeView({ id: 'n1', members: nobodyVotes }), role: 'NonVoter' });
     assert.equal((await again(['-e', node.address, 'members'])).err, '');
@@ -276,7 +276,7 @@ describe('funkctl: exit codes', () => {
 
   it('1: the request was refused', async () => {
     const { code, out, err } = await run(['-e', cluster.leader.address, 'node', 'add', 'n1']);
-    assert.deepEqual([code, out, err], [1, '', 'funkctl: node n1 is a voter already\n']);
+    assert.deepEqual([code, out, err], [1, '', 'funkctl: node n1 is already a voter\n']);
   });
 
   it('2: wrong usage, which says what would be right', async () => {
@@ -332,7 +332,7 @@ describe('funkctl: exit codes', () => {
     await node.server.close();
     assert.equal(code, 4);
     // What the node says of its cluster is told instead, when it says it in time.
-    assert.match(err, /^(?:n1: 34 shards left\n)?funkctl: [^\n]+ (?:did not answer in time|has no leader: [^\n]+)\n$/);
+    assert.match(err, /^(?:n1: 34 shards left\n)?funkctl: [^\n]+ (?:did not respond in time|has no leader: [^\n]+)\n$/);
   });
 
   it('0: help and version, without loading what they do not need', async () => {

@@ -118,13 +118,17 @@ describe('IssueCertificate', () => {
     const join = { kind: 'join', role: 'voter' } as const;
     const { UNAUTHENTICATED } = status;
     await refused({ token: 'hunter2' }, UNAUTHENTICATED, /is not a token/);
-    await refused({ token: newToken(authority.certificate).text }, UNAUTHENTICATED, /used, revoked, or has ended/);
-    await refused({ token: tokenFor(join, { endsAt: Date.now() - 1 }) }, UNAUTHENTICATED, /this token has ended/);
-    await refused({ token: tokenFor({ kind: 'login', user: 'ann' }) }, UNAUTHENTICATED, /for a person/);
-    await refused({ token: tokenFor(join), nodeId: '' }, UNAUTHENTICATED, /for a node/);
+    await refused(
+      { token: newToken(authority.certificate).text },
+      UNAUTHENTICATED,
+      /used, was revoked, or has expired/,
+    );
+    await refused({ token: tokenFor(join, { endsAt: Date.now() - 1 }) }, UNAUTHENTICATED, /this token has expired/);
+    await refused({ token: tokenFor({ kind: 'login', user: 'ann' }) }, UNAUTHENTICATED, /is a user token/);
+    await refused({ token: tokenFor(join), nodeId: '' }, UNAUTHENTICATED, /is a node token/);
     const lesser = tokenFor({ kind: 'join', role: 'non-voter' });
-    await refused({ token: lesser, nodeRole: 'voter' }, UNAUTHENTICATED, /for a non-voter, and the node is a voter/);
-    await refused({ token: '' }, UNAUTHENTICATED, /show the certificate/);
+    await refused({ token: lesser, nodeRole: 'voter' }, UNAUTHENTICATED, /for a non-voter, but the node is a voter/);
+    await refused({ token: '' }, UNAUTHENTICATED, /present the certificate/);
   });
 
   it('spends a token for one use once, and not on a request that is refused', async () => {
@@ -134,7 +138,7 @@ describe('IssueCertificate', () => {
     await refused({ token, publicKey: Buffer.from('x') }, status.INVALID_ARGUMENT, /public key/);
     const both = await Promise.allSettled([issue({ token }), issue({ token })]);
     assert.deepEqual(both.map((one) => one.status).sort(), ['fulfilled', 'rejected']);
-    await refused({ token }, status.UNAUTHENTICATED, /used, revoked/);
+    await refused({ token }, status.UNAUTHENTICATED, /used, was revoked/);
     const recorded = audit.filter((line) => !line.startsWith('to ')).length;
     assert.ok(audit.includes('to ann') && audit.includes('to n9') && recorded > 5, audit.join('\n'));
   });

@@ -71,6 +71,22 @@ describe('funk.v1.Kv', () => {
     assert.equal((await kv.get('large'))?.value.length, value.length);
   });
 
+  it('sends large values that are written in one tick in several messages', async () => {
+    const value = new Uint8Array(1_000_000).fill(7);
+    const keys = Array.from({ length: 8 }, (_, i) => `together/${i}`);
+    // The first round opens the sessions, so that the writes of the second leave together.
+    await Promise.all(keys.map((key) => kv.put(key, '')));
+    const streams = node.server.stats().connectionsAccepted;
+    await Promise.all(keys.map((key) => kv.put(key, value)));
+    assert.equal(node.server.stats().connectionsAccepted, streams, 'the stream was not broken');
+  });
+
+  it('answers reads whose results together exceed the limit of a message', async () => {
+    await kv.put('read often', new Uint8Array(1_000_000));
+    const values = await Promise.all(Array.from({ length: 100 }, () => kv.get('read often')));
+    assert.ok(values.every((held) => held?.value.length === 1_000_000));
+  });
+
   it('has the calls one by one as well, refusals with status and code', async () => {
     const { put, range } = await unary(node.address);
     const answer = await put({ key: Buffer.from('u'), value: Buffer.from('1'), prevKv: true });
@@ -114,6 +130,15 @@ describe('funk.v1.Kv', () => {
       const gone = await askAgain('kv', 'get', 'cfg/a');
       assert.deepEqual([gone.code, gone.out], [1, '']);
       assert.equal((await askAgain('kv', 'cas', 'cfg/b', '2')).code, 2);
+    });
+
+    it('lists keys, and accepts set, delete and rm as aliases', async () => {
+      for (const key of ['list/a', 'list/b', 'other']) assert.equal((await askAgain('kv', 'set', key, 'x')).code, 0);
+      assert.deepEqual(await askAgain('kv', 'list', 'list/'), { code: 0, out: 'list/a\nlist/b\n', err: '' });
+      assert.match((await askAgain('kv', 'ls')).out, /^list\/a\nlist\/b\n(?:.*\n)*other$/m);
+      assert.equal((await askAgain('kv', 'delete', 'list/', '--prefix')).out, '2 deleted\n');
+      assert.equal((await askAgain('kv', 'rm', 'other')).out, '1 deleted\n');
+      assert.deepEqual(await askAgain('kv', 'list', 'list/'), { code: 0, out: '', err: '' });
     });
 
     it('ends with 4, not with 1, when it is unknown whether a key was written', async () => {

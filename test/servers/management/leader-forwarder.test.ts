@@ -17,5 +17,5 @@ test('a command is not sent to a leader whose management endpoint is open on its
   using forwarder = new LeaderForwarder(handle);
   const call = { hops: 0, deadline: Number.POSITIVE_INFINITY, signal: AbortSignal.timeout(60_000) };
   const sent = forwarder.forward(call as never, 'n1' as NodeId, undefined as never, {});
-  await assert.rejects(sent, /localhost:2381 is open on its own machine only: run the command there/);
+  await assert.rejects(sent, /localhost:2381 is only reachable from its own machine: run the command there/);
 });

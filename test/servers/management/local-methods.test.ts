@@ -7,6 +7,7 @@ import type { Need } from '../../../src/model/access.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { clusterOfTwo } from './cluster-of-two.ts';
+import { failTest } from '../../fake-failures.ts';
 
 const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 
@@ -23,7 +24,12 @@ describe('methods for other servers of the node', () => {
           : undefined,
       record: (_: unknown, method: string) => void asked.push(method),
     };
-    await using server = await createManagementServer({ handle, access, endpoint: { host: '127.0.0.1', port: 0 } });
+    await using server = await createManagementServer({
+      handle,
+      reportFailure: failTest,
+      access,
+      endpoint: { host: '127.0.0.1', port: 0 },
+    });
     const ask = (method: string, request: unknown): Promise<LocalAnswer> => server.ask({ method, request, asker });
     assert.equal((await ask('funk.v1.Node/Drain', {})).kind, 'done');
     assert.equal(handle.view().state, 'Draining');
@@ -48,6 +54,6 @@ describe('methods for other servers of the node', () => {
       assert.ok(answer.kind === 'done' && JSON.stringify(answer.response).includes(`"nodeId":"${name}"`), name);
     }
     const unknown = await ask('n9');
-    assert.match(unknown.kind === 'refused' ? unknown.text : '', /n9.*gossip does not know it/);
+    assert.match(unknown.kind === 'refused' ? unknown.text : '', /n9.*it is not a known gossip member/);
   });
 });

@@ -137,4 +137,18 @@ describe('management of a cluster with users', () => {
     await askKv({ handle, access }, certified('root'), put('secret'), {});
     await assert.rejects(askKv({ handle, access }, certified('ann'), put('shop/1'), {}), ForbiddenError);
   });
+
+  it('reports a write as committed if its user is deleted before the response', async (t) => {
+    await users.add('eve', 'readWrite e');
+    await users.setPassword('eve', 'eve');
+    await using kv = connectKv(node.address, as('eve'));
+    await kv.put('e', '1');
+    const write = node.handle.kv.bind(node.handle);
+    t.mock.method(node.handle, 'kv', async (request: KvRequest) => {
+      const done = await write(request);
+      await users.change({ kind: 'deleteUser', user: 'eve' });
+      return done;
+    });
+    await assert.rejects(kv.put('e', '2'), { code: 'FUNK_REPLY_GONE' });
+  });
 });

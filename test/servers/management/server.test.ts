@@ -18,7 +18,10 @@ import { connectManagement } from '../../../src/client.ts';
 import { BindFailedError } from '../../../src/servers/management/errors.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { until } from '../../peers/peer.ts';
 import { clusterOfTwo, KeptLog, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
+import { failTest, recordFailures } from '../../fake-failures.ts';
+import { InvariantError } from '../../../src/base/assert.ts';
 
 const healthService = loadSync(protoPath, { enums: String, defaults: true })[
   'grpc.health.v1.Health'
@@ -75,7 +78,7 @@ describe('binding', () => {
       [server.endpoint, 'EADDRINUSE'],
       [{ host: '192.0.2.1', port: 7948 }, 'EADDRNOTAVAIL'],
     ] as const) {
-      await assert.rejects(createManagementServer({ handle, endpoint }), (error: unknown) => {
+      await assert.rejects(createManagementServer({ handle, reportFailure: failTest, endpoint }), (error: unknown) => {
         assert(error instanceof BindFailedError);
         assert.equal(error.reason, reason);
         assert(error.message.includes(`${endpoint.host}:${endpoint.port}`));
@@ -214,10 +217,12 @@ describe('bytes that are no request', () => {
       `${preface}${'x'.repeat(4000)}`,
     ];
     for (const bytes of garbage) await sendBytes(node.server.endpoint.port, bytes);
+    // The client may see a connection close before the server does.
+    const isIdle = (): true | string => node.server.stats().connections === 0 || JSON.stringify(node.server.stats());
+    await until('all connections are closed', isIdle, 20_000);
     const stats = node.server.stats();
     assert.equal(stats.connectionsMalformed, garbage.length);
     assert.equal(stats.connectionsAccepted, garbage.length);
-    assert.equal(stats.connections, 0);
     assert.deepEqual(logger.events(), ['malformedConnection']);
     const client = await connectManagement(node.address);
     assert.equal((await client.status()).status.nodeId, 'n1');
@@ -303,12 +308,15 @@ describe('bytes that are no request', () => {
   });
 
   it('answers errors nobody foresaw with INTERNAL, tells the log and not the caller', async () => {
-    const logger = new KeptLog();
-    const node = await serve(aNode(), { logger });
-    node.handle.answers.drain = () => Promise.reject(new TypeError('secret detail'));
+    const failures = recordFailures();
+    const node = await serve(aNode(), { reportFailure: failures.report });
+    node.handle.answers.drain = () => Promise.reject(new InvariantError('secret detail'));
     const client = await connectManagement(node.address);
     await assert.rejects(client.drain(), (error: Error) => !error.message.includes('secret'));
-    assert.deepEqual(logger.events(), ['callFailed']);
+    assert.deepEqual(
+      failures.reported.map(({ operation }) => operation),
+      ['funk.v1.Node/Drain'],
+    );
     assert.deepEqual(node.server.stats().requests, [{ method: 'funk.v1.Node/Drain', code: 'INTERNAL', count: 1 }]);
     client.close();
     await node.server.close();
@@ -359,7 +367,11 @@ describe('stopping', () => {
   it('binds anew where it was', async () => {
     const first = await serve(aNode());
     await first.server.close();
-    const again = await createManagementServer({ handle: aNode(), endpoint: first.server.endpoint });
+    const again = await createManagementServer({
+      handle: aNode(),
+      reportFailure: failTest,
+      endpoint: first.server.endpoint,
+    });
     assert.deepEqual(again.endpoint, first.server.endpoint);
     await again.close();
     assert.deepEqual(LOOPBACK.port, 0);

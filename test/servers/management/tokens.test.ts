@@ -62,7 +62,10 @@ describe('tokens of a secured cluster', () => {
     await create(context, { user: 'ann', roles: ['funknode-operate', 'root'] });
     await create(context, { user: 'ann' });
     assert.deepEqual(userIn(await readAuth(store), 'ann'), ['funknode-operate', 'root']);
-    await assert.rejects(create(context, { user: 'bob', roles: ['shop'] }), /no role shop.*funkctl role add shop/);
+    await assert.rejects(
+      create(context, { user: 'bob', roles: ['shop'] }),
+      /role shop does not exist.*funkctl role add shop/,
+    );
     assert.equal(userIn(await readAuth(store), 'bob'), undefined);
   });
 
@@ -89,11 +92,11 @@ describe('tokens of a secured cluster', () => {
     const { context } = secured();
     const invalid = (request: CreateTokenRequest, text: RegExp): Promise<void> =>
       assert.rejects(create(context, request), (e) => e instanceof InvalidRequestError && text.test(e.message));
-    await invalid({}, /one of both/);
-    await invalid({ nodeRole: 'voter', user: 'ann' }, /one of both/);
-    await invalid({ user: 'ann' }, /no user ann yet/);
+    await invalid({}, /either a node role or a user/);
+    await invalid({ nodeRole: 'voter', user: 'ann' }, /either a node role or a user/);
+    await invalid({ user: 'ann' }, /user ann does not exist yet/);
     await invalid({ nodeRole: 'king' }, /one of voter, non-voter, non-member/);
-    await invalid({ nodeRole: 'voter', roles: ['root'] }, /for nodes has none/);
+    await invalid({ nodeRole: 'voter', roles: ['root'] }, /apply to users, not to node tokens/);
     await invalid({ user: 'x'.repeat(129) }, /128 bytes/);
     await invalid({ nodeRole: 'voter', lastsMs: 367 * 24 * HOUR_MS }, /366 days/);
     const open = { ...context, identity: undefined };

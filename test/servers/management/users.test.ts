@@ -38,11 +38,14 @@ describe('users and roles', () => {
   after(() => node.server.close());
 
   it('are added, listed, changed and deleted', async () => {
-    assert.match((await ask('user', 'add', 'ann', '--role', 'shop')).err, /no role shop: .*funkctl role add shop/);
+    assert.match(
+      (await ask('user', 'add', 'ann', '--role', 'shop')).err,
+      /role shop does not exist: .*funkctl role add shop/,
+    );
     await done('role', 'add', 'shop');
     await done('role', 'grant', 'shop', 'readwrite', 'shop/', '--prefix');
     await done('role', 'grant', 'shop', 'read', 'prices');
-    assert.match(await done('user', 'add', 'ann', '--right', 'read', '--role', 'shop'), /User ann is added/);
+    assert.match(await done('user', 'add', 'ann', '--permission', 'read', '--role', 'shop'), /User ann added/);
     assert.match(await done('role', 'list'), /^shop +read prices, read and write shop\/\* +ann$/m);
     assert.match(await done('user', 'list'), /^ann +read +shop +no$/m);
     await done('user', 'grant', 'ann', '--right', 'operate');
@@ -50,19 +53,19 @@ describe('users and roles', () => {
     assert.match(await done('user', 'list'), /^ann +operate +- +no$/m);
     await done('role', 'revoke', 'shop', 'shop/', '--prefix');
     await done('role', 'delete', 'shop');
-    assert.match(await done('user', 'delete', 'ann'), /ann is deleted/);
+    assert.match(await done('user', 'delete', 'ann'), /ann deleted/);
     assert.deepEqual(JSON.parse(await done('--json', 'role', 'list')), { roles: [] });
   });
 
   it('are refused with the reason, and nobody takes the last way in away', async () => {
     const table: readonly (readonly [string, RegExp])[] = [
-      ['user add root', /there is a user root already/],
-      ['user delete eve', /there is no user eve/],
-      ['user grant eve --right read', /there is no user eve/],
-      ['user grant root', /say what to grant/],
-      ['user delete root', /root and its role stay/],
-      ['user revoke root --right admin', /root and its role stay/],
-      ['role grant none read a', /there is no role none/],
+      ['user add root', /user root already exists/],
+      ['user delete eve', /user eve does not exist/],
+      ['user grant eve --right read', /user eve does not exist/],
+      ['user grant root', /specify a role to grant/],
+      ['user delete root', /root and its role cannot be removed/],
+      ['user revoke root --right admin', /root and its role cannot be removed/],
+      ['role grant none read a', /role none does not exist/],
       ['role grant none eat a', /Allowed choices are read, write, readwrite/],
     ];
     for (const [words, reason] of table) {
@@ -84,7 +87,7 @@ describe('users and roles', () => {
     await done('user', 'delete', 'eve');
     await assert.rejects(async () => {
       while ((await changes.next()).done !== true);
-    }, /wrong, has ended, or was revoked/);
+    }, /invalid, expired or revoked/);
     assert.equal(node.server.stats().streams, 0);
     await assert.rejects(eve.status());
     await kv.close();

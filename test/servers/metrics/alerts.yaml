@@ -43,15 +43,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: c, node: c, node_kind: voter, instance: c }
             exp_annotations:
-              summary: The node c of c does not answer
-              description: Start it again, or take it out with `funkctl force-leave c`.
+              summary: Node c of c is not responding
+              description: Restart it, or remove it with `funkctl force-leave c`.
       - alertname: FunknodeNextLossStopsCluster
         eval_time: 9m
         exp_alerts:
           - exp_labels: { severity: critical, cluster: c }
             exp_annotations:
-              summary: The cluster c does not survive the loss of another voter
-              description: Only 2 of its voters run. Start the others, or more nodes; `funkctl members` shows who is missing.
+              summary: Cluster c cannot tolerate the loss of another voter
+              description: Only 2 of its voters are running. Start the others, or add nodes; `funkctl members` shows which are missing.
       - alertname: FunknodeNoLeader
         eval_time: 9m
         exp_alerts: []
@@ -60,8 +60,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, cluster: c }
             exp_annotations:
-              summary: The cluster c has no leader
-              description: Nothing can be written, and no shard gets another owner. `funkctl status` on any node says what it waits for.
+              summary: Cluster c has no leader
+              description: Nothing can be written, and no shards can be reassigned. Run `funkctl status` on any node to see what it is waiting for.
 
   - name: a cluster of one node, and one of two, have no voter to spare and warn of nothing
     interval: 15s

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, it } from 'node:test';
+import { describe, it, mock } from 'node:test';
 import { promisify } from 'node:util';
 import { HttpBindError } from '../../../src/servers/metrics/errors.ts';
 import { formatFor, pageOf, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
@@ -21,6 +21,7 @@ import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handl
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { peerOrSkip } from '../../peers/peer.ts';
 import { LineLogger, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
+import { failTest, recordFailures } from '../../fake-failures.ts';
 
 interface Running {
   readonly server: HttpServer;
@@ -28,9 +29,15 @@ interface Running {
   readonly logger: LineLogger;
 }
 
-async function serve(handle: FakeNodeHandle, metrics?: MetricsSource): Promise<Running> {
+async function serve(handle: FakeNodeHandle, metrics?: MetricsSource, reportFailure = failTest): Promise<Running> {
   const logger = new LineLogger();
-  const server = await createHttpServer({ handle, endpoint: { host: '127.0.0.1', port: 0 }, metrics, logger });
+  const server = await createHttpServer({
+    handle,
+    reportFailure,
+    endpoint: { host: '127.0.0.1', port: 0 },
+    metrics,
+    logger,
+  });
   return { server, base: `http://127.0.0.1:${server.local.port}`, logger };
 }
 
@@ -123,7 +130,7 @@ describe('http: pages', () => {
     };
     const [fresh, overdue] = [await answerWith(90 * 86_400_000), await answerWith(3_600_000)];
     assert.deepEqual([Math.round(Number(fresh['certificateEndsInSeconds']) / 86_400), fresh['advice']], [90, null]);
-    assert.match(String(overdue['advice']), /ends soon, and is not renewed/);
+    assert.match(String(overdue['advice']), /expires soon and has not been renewed/);
   });
 
   it('healthy means that the loop turns', async () => {
@@ -337,16 +344,27 @@ describe('http: what does not belong there', () => {
     for (const socket of silent) socket.destroy();
   });
 
+  it('closes a connection that pipelines more requests than it answers at once', async () => {
+    const render = mock.fn(() => new Promise<never>(() => undefined));
+    const { server } = await serve(sampleNode(), { render, renderClusterfunk: render });
+    const socket = connect(server.local).on('error', () => undefined);
+    socket.resume().write('GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(1_000));
+    await new Promise((resolve) => socket.once('close', resolve));
+    assert.ok(render.mock.callCount() <= 32, `${render.mock.callCount()} scrapes began`);
+    await server.close();
+  });
+
   it('a metrics source that fails is a 500 that is logged, not a crash', async () => {
     const broken: MetricsSource = {
       render: () => Promise.reject(new Error('no reading')),
       renderClusterfunk: () => Promise.reject(new Error('no reading')),
     };
-    const { server, base, logger } = await serve(sampleNode(), broken);
+    const failures = recordFailures();
+    const { server, base } = await serve(sampleNode(), broken, failures.report);
     assert.equal((await fetch(`${base}/metrics`)).status, 500);
     assert.deepEqual(
-      logger.lines.map(({ event }) => event),
-      ['httpAnswerFailed'],
+      failures.reported.map(({ operation }) => operation),
+      ['GET /metrics'],
     );
     await server.close();
   });
@@ -356,7 +374,13 @@ describe('http: what does not belong there', () => {
     const { server } = await serve(handle);
     const again = new FakeNodeHandle(fakeView({ id: 'n2' }));
     await assert.rejects(
-      createHttpServer({ handle: again, endpoint: server.local, metrics: undefined, logger: new LineLogger() }),
+      createHttpServer({
+        handle: again,
+        reportFailure: failTest,
+        endpoint: server.local,
+        metrics: undefined,
+        logger: new LineLogger(),
+      }),
       (error) => error instanceof HttpBindError && error.message.includes(`127.0.0.1:${server.local.port}`),
     );
     assert.equal(again.listenerCount, 0);

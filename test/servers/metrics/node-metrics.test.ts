@@ -315,6 +315,31 @@ describe('metrics: names and formats', () => {
     metrics.close();
   });
 
+  it('no two families claim the same name, in either format', async () => {
+    // OpenMetrics 1.0, "Suffixes": a family reserves its own name and these.
+    const suffixes = new Map([
+      ['counter', ['_total', '_created']],
+      ['histogram', ['_bucket', '_count', '_sum', '_created']],
+    ]);
+    const metrics = sampleMetrics();
+    for (const format of ['text', 'openmetrics'] as const) {
+      const { body } = await metrics.render(format);
+      const claimed = [...body.matchAll(/^# TYPE (\S+) (\S+)$/gm)].flatMap(([, name, type = '']) =>
+        ['', ...(suffixes.get(type) ?? [])].map((suffix) => `${name}${suffix}`),
+      );
+      assert.deepEqual(
+        claimed.filter((name, at) => claimed.indexOf(name) !== at),
+        [],
+        format,
+      );
+      assert.match(body, /^funknode_management_connections \d/m);
+      assert.match(body, /^funknode_management_connections_total\{outcome="accepted"\} \d/m);
+      // OpenMetrics would need an escape here that the text format does not have.
+      assert.doesNotMatch(body, /^# HELP .*"/m);
+    }
+    metrics.close();
+  });
+
   it("clusterfunk's five series keep their names and labels, and stay apart", async () => {
     const metrics = sampleMetrics();
     const told = series((await metrics.renderClusterfunk()).body);

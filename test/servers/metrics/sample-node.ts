@@ -38,6 +38,12 @@ export const SAMPLE_SERVERS: ServerStats = {
     wrongKeys: 2,
     cut: { malformed: 4, timeout: 5 },
   }),
+  listeners: () => [{ listener: 'etcd', open: 3, limit: 546, refused: 1, evicted: 2 }],
+  reloadFailures: () => 3,
+  failures: () => [
+    ['etcd_grpc', 0],
+    ['http', 2],
+  ],
 };
 
 /** Numbers 1, 2, 3, ... in the order of the fields: what is read from the wrong field shows. */

@@ -100,7 +100,7 @@ export class FakeCluster {
   }
 
   stop(id: string): void {
-    this.handle(id).emit({ kind: 'stopped', reason: 'left in order', exitCode: 0 });
+    this.handle(id).emit({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
   }
 
   /** The node that the newest map names. */

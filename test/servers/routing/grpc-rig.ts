@@ -9,6 +9,7 @@ import {
   Server,
   ServerCredentials,
   type ServerDuplexStream,
+  type ServerOptions,
   type ServerReadableStream,
   type ServerUnaryCall,
   type ServerWritableStream,
@@ -62,6 +63,11 @@ export interface WordHandlers {
   talk?: (call: ServerDuplexStream<Word, Echo>) => void;
 }
 
+export interface WordServerOptions extends Partial<ShardRouterOptions> {
+  readonly serverCredentials?: ServerCredentials;
+  readonly serverOptions?: ServerOptions;
+}
+
 export class WordServer {
   readonly id: string;
   readonly router: ShardRouter;
@@ -70,16 +76,14 @@ export class WordServer {
   /** Requests that handlers have seen. */
   readonly seen: string[] = [];
   readonly #credentials: ServerCredentials;
+  readonly #serverOptions: ServerOptions;
   #server: Server;
   #port = 0;
 
-  constructor(
-    id: string,
-    node: RoutedNode,
-    options: Partial<ShardRouterOptions> & { readonly serverCredentials?: ServerCredentials } = {},
-  ) {
+  constructor(id: string, node: RoutedNode, options: WordServerOptions = {}) {
     this.id = id;
     this.#credentials = options.serverCredentials ?? ServerCredentials.createInsecure();
+    this.#serverOptions = options.serverOptions ?? {};
     this.router = new ShardRouter(node, { service: 'words', waitMsMax: 2_000, ...options });
     this.routing = new GrpcRouting(this.router);
     this.#server = this.#make();
@@ -114,7 +118,7 @@ export class WordServer {
   }
 
   #make(): Server {
-    const server = new Server({ interceptors: [this.routing.interceptor] });
+    const server = new Server({ ...this.#serverOptions, interceptors: [this.routing.interceptor] });
     const service = this.routing.service(WORDS, {
       Say: byShard,
       Gather: byShard,
@@ -172,7 +176,7 @@ export class WordServer {
 export async function wordServers(
   cluster: FakeCluster,
   ids: readonly string[],
-  options: Partial<ShardRouterOptions> & { readonly serverCredentials?: ServerCredentials } = {},
+  options: WordServerOptions = {},
 ): Promise<WordServer[]> {
   const servers = ids.map((id) => new WordServer(id, { handle: cluster.handle(id) }, options));
   for (const server of servers) {

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import * as headers from '../../../src/servers/routing/route-headers.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { sumReports } from './report-totals.ts';
 import { type Echo, type Said, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
 
 /** Of shard 0, 1, 2 in turn. */
@@ -256,7 +257,7 @@ describe('routing of gRPC calls', () => {
       const said = await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_HOPS]: hops }) });
       assert.equal(said.error?.code, Status.UNAVAILABLE);
       assert.equal(reasonOf(said), 'too-many-hops');
-      assert.match(said.error.details, /3 are allowed/);
+      assert.match(said.error.details, /the limit is 3/);
     }
     assert.equal((await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_HOPS]: '2' }) })).echo?.node, 'n2');
     // Where it belongs it is served, however long its way was.
@@ -406,8 +407,8 @@ describe('routing of gRPC calls', () => {
     await client.say(1, 'c');
     await client.say(-1, 'd');
     n1.router.close();
-    const [report] = cluster.handle('n1').reports;
-    assert.deepEqual(report?.requests, [
+    const report = sumReports(cluster.handle('n1').reports);
+    assert.deepEqual(report.requests, [
       { destination: 'n1', method: '/test.Words/Say', count: 1 },
       { destination: 'n2', method: '/test.Words/Say', count: 2 },
     ]);

@@ -17,6 +17,7 @@ import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routi
 import * as headers from '../../../src/servers/routing/route-headers.ts';
 import { ShardRouter, type ShardRouterOptions } from '../../../src/servers/routing/shard-router.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { sumReports } from './report-totals.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 
@@ -408,8 +409,8 @@ describe('routing of HTTP requests', () => {
     await ask('/1', { method: 'POST', body: 'x' });
     await ask('/x');
     n1.router.close();
-    const [report] = cluster.handle('n1').reports;
-    assert.deepEqual(report?.requests, [
+    const report = sumReports(cluster.handle('n1').reports);
+    assert.deepEqual(report.requests, [
       { destination: 'n1', method: 'GET', count: 1 },
       { destination: 'n2', method: 'POST', count: 1 },
     ]);

@@ -28,7 +28,7 @@ afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-async function openWords(tls: OwnerTls): Promise<WordClient> {
+async function openWords(tls: OwnerTls, waitMsMax = 500): Promise<WordClient> {
   const [authority, key, certificate] = [AUTHORITY, NODE_KEY, NODE_CERTIFICATE].map((pem) => Buffer.from(pem)) as [
     Buffer,
     Buffer,
@@ -39,7 +39,7 @@ async function openWords(tls: OwnerTls): Promise<WordClient> {
     [{ private_key: key, cert_chain: certificate }],
     true,
   );
-  const servers = await wordServers(new FakeCluster(NODES), NODES, { tls, serverCredentials, waitMsMax: 500 });
+  const servers = await wordServers(new FakeCluster(NODES), NODES, { tls, serverCredentials, waitMsMax });
   const client = new WordClient(servers[0] as (typeof servers)[0], credentials.createSsl(authority, key, certificate));
   closers.push(() => client.close(), ...servers.map((server) => () => server.close()));
   return client;
@@ -51,11 +51,11 @@ interface Page {
 }
 
 /** Three shops that serve `/<shard>` by HTTPS; answers how to ask the first. */
-async function openShops(tls: OwnerTls): Promise<(path: string) => Promise<Page>> {
+async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string, host?: string) => Promise<Page>> {
   const cluster = new FakeCluster(NODES);
   const ports: number[] = [];
   for (const id of NODES) {
-    const router = new ShardRouter({ handle: cluster.handle(id) }, { service: 'shop', waitMsMax: 500, tls });
+    const router = new ShardRouter({ handle: cluster.handle(id) }, { service: 'shop', waitMsMax, tls });
     const routing = new HttpRouting(router);
     const handler = routing.handler(
       ({ url }) => Number(url?.slice(1)),
@@ -74,8 +74,9 @@ async function openShops(tls: OwnerTls): Promise<(path: string) => Promise<Page>
       router.close();
     });
   }
-  return async (path) => {
+  return async (path, host) => {
     const request = httpsRequest({ ...TRUSTED, host: '127.0.0.1', port: ports[0], path, agent: false });
+    if (host !== undefined) request.setHeader('host', host);
     request.end();
     const [response] = await once(request, 'response');
     return { status: response.statusCode, body: await text(response) };
@@ -84,7 +85,7 @@ async function openShops(tls: OwnerTls): Promise<(path: string) => Promise<Page>
 
 describe('routing by TLS', () => {
   it('brings gRPC calls to their owners, who know each other by their certificates', async () => {
-    const client = await openWords(TRUSTED);
+    const client = await openWords(TRUSTED, 30_000);
     const said = await Promise.all([0, 1, 2].map((shard) => client.say(shard, 'hello')));
     assert.deepEqual(
       said.map(({ echo }) => echo?.node),
@@ -93,10 +94,17 @@ describe('routing by TLS', () => {
   });
 
   it('brings HTTP requests to their owners', async () => {
-    const ask = await openShops(TRUSTED);
+    const ask = await openShops(TRUSTED, 30_000);
     assert.deepEqual(await ask('/0'), { status: 200, body: 'n1 0' });
     assert.deepEqual(await ask('/1'), { status: 200, body: 'n2 1' });
     assert.deepEqual(await ask('/2'), { status: 200, body: 'n3 1' });
+  });
+
+  it('checks the certificate against the address of the owner, whatever Host the caller sends', async () => {
+    const { servername: _servername, ...byAddress } = TRUSTED;
+    const ask = await openShops(byAddress, 30_000);
+    for (const host of ['shop.example', '[', 'h'.repeat(300)])
+      assert.deepEqual(await ask('/1', host), { status: 200, body: 'n2 1' });
   });
 
   for (const [what, tls] of [

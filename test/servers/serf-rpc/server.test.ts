@@ -12,6 +12,7 @@ import { createSerfRpcServer, type SerfRpcServer } from '../../../src/servers/se
 import { MsgpackReader, type MsgpackValue } from '../../../src/wire/msgpack/reader.ts';
 import { MsgpackWriter } from '../../../src/wire/msgpack/writer.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { failTest } from '../../fake-failures.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Value = string | number | boolean | Uint8Array | readonly string[] | Readonly<Record<string, string>>;
@@ -42,11 +43,12 @@ async function serve(
   );
   const log = new LogLines(() => 0);
   let leaves = 0;
-  const events = new AgentEvents({ members: timing, users: timing });
+  const events = new AgentEvents({ members: timing, users: timing }, failTest);
   handle.subscribe((event) => events.note(event));
   closers.push(() => events.close());
   const server = await createSerfRpcServer({
     handle,
+    reportFailure: failTest,
     endpoint: { host: '127.0.0.1', port: 0 },
     authKey,
     events: events.subscribe,
@@ -294,7 +296,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     for (let i = 0; i < 20_000; i++) setup.log.note('INFO', 'test', line);
     assert.ok(setup.server.stats().recordsLost > 10_000);
     client.socket.resume();
-    const notice = (value: Fields): boolean => /\d+ lines were lost/.test(String(value['Log']));
+    const notice = (value: Fields): boolean => /dropped \d+ lines/.test(String(value['Log']));
     await client.until('the notice', (values) => values.some(notice));
     client.send(encode(4, 'members'));
     await client.until('an answer', (values) => values.some((value) => value['Seq'] === 4));
@@ -330,7 +332,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     await client.until('the handshake', (values) => values.length === 1);
     while (setup.left() === 0) await new Promise((resolve) => setTimeout(resolve, 5));
     assert.equal(client.values.length, 1);
-    setup.handle.emit({ kind: 'stopped', reason: 'left in order', exitCode: 0 });
+    setup.handle.emit({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
     await client.closed();
     assert.deepEqual(client.values, [
       { Error: '', Seq: 1 },

@@ -7,10 +7,10 @@ import { memberId } from '../../../src/model/ids.ts';
 import type { LogIndex, MemberId, NodeId, DataId, Term } from '../../../src/model/ids.ts';
 import type { Configuration, Entry, LogId } from '../../../src/model/log.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../../../src/wire/raft/entry.ts';
-import { decodeRaftMessage, encodeRaftMessage } from '../../../src/wire/raft/rpc.ts';
+import { decodeRaftMessage, encodeRaftMessage, TERM_MAX } from '../../../src/wire/raft/rpc.ts';
 import type { RaftMessage } from '../../../src/wire/raft/rpc.ts';
 
-const term: fc.Arbitrary<Term> = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }).map((value) => value as Term);
+const term: fc.Arbitrary<Term> = fc.integer({ min: 1, max: TERM_MAX }).map((value) => value as Term);
 const index: fc.Arbitrary<LogIndex> = fc.maxSafeNat().map((value) => value as LogIndex);
 const logId: fc.Arbitrary<LogId> = fc.record({ term, index });
 const member: fc.Arbitrary<MemberId> = fc
@@ -77,6 +77,7 @@ const message: fc.Arbitrary<RaftMessage> = fc.oneof(
     cancelledTransfers: number,
   }),
   fc.record({ kind: fc.constant('heartbeatResp' as const), term, readSeq: number, durableLast: index }),
+  fc.record({ kind: fc.constant('diskWait' as const), term }),
   fc.record({ kind: fc.constant('timeoutNow' as const), term, transferSeq: number }),
   fc.record({ kind: fc.constant('readIndexReq' as const), term, id: number }),
   fc.record({ kind: fc.constant('readIndexResp' as const), term, id: number, index, ok: fc.boolean() }),

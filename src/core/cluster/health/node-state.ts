@@ -49,6 +49,7 @@ export interface NodeStateInput {
   readonly aliveOthers: () => readonly {
     readonly node: NodeId;
     readonly member: MemberId;
+    readonly kind?: NodeKind;
     readonly clusterId: ClusterId | undefined;
   }[];
   /** The node is alive, and gossip does not suspect otherwise. */

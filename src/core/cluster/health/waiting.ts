@@ -24,7 +24,9 @@ export function waitingOf(input: NodeStateInput): Waiting | undefined {
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
   if (input.lackingVersion !== undefined) {
-    const advice = `this version of funknode cannot read the log of the cluster: install version ${input.lackingVersion} or newer here`;
+    const advice =
+      "this version of funknode cannot read the cluster's log: " +
+      `install version ${input.lackingVersion} or newer on this node`;
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
   if (input.conflict?.goesOn === 'theirs') return conflictOf(input);
@@ -51,11 +53,15 @@ function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInp
   const { voters } = configuration;
   const nodes = voters.map(nodeIdOf);
   if (nodes.length === 1) {
-    const advice = `${nodes[0]}, the only voter, is alive and does not lead; if this lasts over 10 s, read its log, and open its Raft port (TCP, 7947 by default)`;
+    const advice =
+      `${nodes[0]}, the only voter, is alive but is not the leader; if this lasts over 10 ` +
+      's, check its log, and open its Raft port (TCP, 7947 by default)';
     return { reason: 'leader', nodes, since, advice };
   }
   const alive = missing === 0 ? 'all voters' : `${voters.length - missing} of ${voters.length} voters`;
-  const advice = `${alive} are alive, and none is elected; if this lasts over 10 s, open the Raft port (TCP, 7947 by default) between them`;
+  const advice =
+    `${alive} are alive, but no leader has been elected; if this lasts over 10 ` +
+    's, open the Raft port (TCP, 7947 by default) between them';
   return { reason: 'leader', nodes, since, advice };
 }
 
@@ -70,12 +76,15 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const { leader, stateSince: since, now, hold } = input;
   if (leader === undefined || !isLeftOut(input)) return undefined;
   const application =
-    'the application beside this node fails its check (--app-check), so its shards are on other nodes';
+    "this node's application is failing its health check (--app-check), so its shards are on other nodes";
   const advice = input.isApplicationDown
     ? application
     : hold !== undefined && hold.until > now
-      ? `this node was lost ${hold.deaths} times in five minutes, dead or too slow for its lease: the leader ${leader} gives it no shards for another ${Math.ceil((hold.until - now) / 1_000)} s (--flap-hold)`
-      : `the leader ${leader} gives this node no shards yet${input.holdsLease ? '' : ', for it has no lease'}: the log of ${leader} may say why`;
+      ? `this node failed ${hold.deaths} times in five minutes (it was down, or too slow ` +
+        `to renew its lease): the leader ${leader} will not assign it shards for another ` +
+        `${Math.ceil((hold.until - now) / 1_000)} s (--flap-hold)`
+      : `the leader ${leader} has not assigned shards to this node ` +
+        `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${leader} for the cause`;
   return { reason: 'shards', nodes: [leader], since, advice };
 }
 
@@ -83,10 +92,18 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
 function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
+  if (others.length > 0 && others.every(({ kind }) => kind === 'non-voter' || kind === 'non-member')) {
+    const advice =
+      `only non-voting nodes of cluster ${clusterId} remain: start its voters with their ` +
+      'data; if the data is lost, restore a backup (funknode restore) or start an empty ' +
+      'cluster with --bootstrap, which the remaining nodes will join';
+    return { reason: 'leader', nodes, since, advice };
+  }
   const advice =
     nodes.length === 0
-      ? `no node of this node's cluster is alive: start its voters${causes(refusals())}`
-      : 'no leader has given this node the state of the cluster yet: much data takes a while; if the cluster has no leader, funkctl status on one of its voters says what is missing';
+      ? `no other node of this cluster is alive: start its voters${causes(refusals())}`
+      : 'this node has not received the cluster state from a leader yet: a large state takes a while to ' +
+        'transfer; if the cluster has no leader, run funkctl status on one of its voters to see what is missing';
   return { reason: 'leader', nodes, since, advice };
 }
 
@@ -96,7 +113,7 @@ function isolated(input: NodeStateInput): Waiting | undefined {
   if (isInMap || !ownsShards || now - since < QUORUM_PATIENCE_MS || input.aliveOthers().length > 0) return undefined;
   const refusals = input.refusals();
   if (refusals.length === 0) return undefined;
-  return { reason: 'members', nodes: [], since, advice: `no other node gossips with this one${causes(refusals)}` };
+  return { reason: 'members', nodes: [], since, advice: `no other node is gossiping with this one${causes(refusals)}` };
 }
 
 /** `; a; b`, empty for none. */
@@ -111,17 +128,19 @@ function waitingForEtcd(
 ): Waiting | undefined {
   const since = Math.max(input.leaderLostAt, input.startedAt);
   if (refusal !== undefined) {
-    const advice = `etcd at ${where} refuses the requests of this node, and nothing is agreed on without it: ${refusal}`;
+    const advice = `etcd at ${where} is rejecting this node's requests, and nothing can be committed without it: ${refusal}`;
     return { reason: 'quorum', nodes: [], since, advice };
   }
   if (input.now - since < QUORUM_PATIENCE_MS) return undefined;
   if (input.leader !== undefined) return waitingForGossip(input, input.leader, since);
   if (!isReachable) {
     const effect = input.holdsLease ? '' : '; until then this node serves no shards';
-    const advice = `etcd at ${where} does not answer (${failure}): start it, or check --etcd-endpoints${effect}`;
+    const advice = `etcd at ${where} is not responding (${failure}): start it, or check --etcd-endpoints${effect}`;
     return { reason: 'quorum', nodes: [], since, advice };
   }
-  const advice = `there is no leader: a node can lead as soon as the last leader's lease in etcd at ${where} has expired (--etcd-lease)`;
+  const advice =
+    'there is no leader: a new one can be elected when the previous ' +
+    `leader's lease in etcd at ${where} expires (--etcd-lease)`;
   return { reason: 'leader', nodes: [], since, advice };
 }
 
@@ -129,7 +148,9 @@ function waitingForEtcd(
 function waitingForGossip(input: NodeStateInput, leader: NodeId, since: MonotonicMs): Waiting | undefined {
   const isThere = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
   if (isThere || input.now - since < 3 * QUORUM_PATIENCE_MS) return conflictOf(input);
-  const advice = `gossip does not know the leader ${leader}: name a node of the cluster by --join, or use --zeroconf`;
+  const advice =
+    `the leader ${leader} is not a known gossip member: ` +
+    'specify a node of the cluster with --join, or use --zeroconf';
   return { reason: 'members', nodes: [leader], since, advice };
 }
 
@@ -139,9 +160,11 @@ function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed:
   const refusals = input.refusals();
   // Somebody runs there: starting it again would change nothing.
   if (refusals.length > 0) return `${more}, and other nodes refuse to gossip with this one${causes(refusals)}`;
-  const advice = `start ${whichOf(missing, needed)} data: ${more}; if ${lostOf(missing, needed)} lost for good, see funknode recover --help`;
+  const advice =
+    `start ${whichOf(missing, needed)} data: ${more}; if ` +
+    `${lostOf(missing, needed)} permanently lost, see funknode recover --help`;
   if (input.mayCreate || input.aliveOthers().length > 0) return advice;
-  return `${advice}; if they run, but at other addresses than before, name one by --join or use --zeroconf`;
+  return `${advice}; if they are running at new addresses, specify one with --join or use --zeroconf`;
 }
 
 /** `n2 with its`, `n2 or n3 with its`, `2 of n2, n3, n4 with their` */
@@ -180,15 +203,21 @@ function membersAdvice(input: NodeStateInput): string {
   const failures = unreached();
   const also = causes(failures);
   if (awaited !== undefined)
-    return `no voter of cluster ${awaited}, which this node belonged to, is found: start its voters with their data; if all data is lost, restore a backup (funknode restore), for --bootstrap begins an empty cluster${also}`;
+    return (
+      `found no voter of cluster ${awaited}, which this node belonged to: ` +
+      'start its voters with their data; if all data is lost, restore a backup ' +
+      `(funknode restore), because --bootstrap creates an empty cluster${also}`
+    );
   if (kind === 'voter' && expect > 0) return `${expectedAdvice(input)}${also}`;
   if (kind === 'voter' && founders.length > 0) return `${foundersAdvice(input)}${also}`;
   // No advice to create a cluster here: with a mistyped address that would make a second one.
-  if (failures.length > 0) return `--join does not lead to a cluster${also}`;
-  if (kind !== 'voter') return 'no voter of this cluster was found yet: start one, or check --join and --cluster-name';
+  if (failures.length > 0) return `no cluster was found through --join${also}`;
+  if (kind !== 'voter')
+    return 'no voter of this cluster has been found yet: start one, or check --join and --cluster-name';
   return mayCreate
-    ? 'the node with the smallest id creates the cluster as soon as no more nodes appear'
-    : 'nobody that answered has a cluster: if there was one, start its voters with their data; only for a first start, give one node --bootstrap';
+    ? 'the node with the smallest id will create the cluster once no more nodes appear'
+    : 'none of the nodes that responded belongs to a cluster: if there was one, start its voters ' +
+        'with their data; for a first start only, pass --bootstrap to one node';
 }
 
 /** With `--initial-cluster`: which founders are missing. */
@@ -197,8 +226,8 @@ function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string
   const missing = founders.filter((node) => !here.has(node));
   const needed = Math.floor(founders.length / 2) + 1;
   if (founders.length - missing.length >= needed)
-    return 'enough nodes of --initial-cluster are here, and one of them creates the cluster';
-  const count = `${needed} of the ${founders.length} nodes of --initial-cluster create the cluster`;
+    return 'enough nodes of --initial-cluster are present, and one of them will create the cluster';
+  const count = `${needed} of the ${founders.length} nodes of --initial-cluster are needed to create the cluster`;
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 
@@ -206,8 +235,8 @@ function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string
 function expectedAdvice({ self, expect, aliveOthers }: NodeStateInput): string {
   const here = [nodeIdOf(self), ...aliveOthers().map(({ node }) => node)].sort();
   const missing = expect - here.length;
-  const present = `${here.length} of ${expect} expected nodes are here (${here.join(', ')})`;
-  if (missing <= 0) return `${present}, and one of them creates the cluster`;
+  const present = `${here.length} of ${expect} expected nodes are present (${here.join(', ')})`;
+  if (missing <= 0) return `${present}, and one of them will create the cluster`;
   const more = missing === 1 ? 'one more node is needed' : `${missing} more nodes are needed`;
   return `${more}: ${present}; start the others, or check their --join and --cluster-name`;
 }

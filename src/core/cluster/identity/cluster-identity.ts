@@ -1,7 +1,7 @@
 /**
  * Which cluster this node belongs to: none yet, one that it follows because gossip told of it, or one that its data directory is bound to.
  * Decides when to create, join and leave a cluster, and what happens when two clusters of one name meet (raft.md 9.5;
- * recovery.md, Two clusters of one name).
+ * recovery.md, Two clusters with the same name).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
@@ -238,7 +238,10 @@ export class ClusterIdentity {
   /** For a node without a cluster: to follow one, or to create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     const { config, clusterCreation, ownMember, peers } = this.#context;
-    const largest = largestCluster(others.filter((peer) => isGoingOn(peer, others) && !this.#hasLeft(peer.clusterId)));
+    const members = others.filter((peer) => isGoingOn(peer, others) && !this.#hasLeft(peer.clusterId));
+    // Non-voters keep the id of a cluster whose voters are gone, and may outnumber the voters of its successor.
+    const served = members.filter(({ clusterId }) => hasVoter(clusterId, members));
+    const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
     if (others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
     if (config.kind !== 'voter' || !clusterCreation.mayCreate || this.awaited !== undefined) return undefined;
@@ -257,9 +260,10 @@ export class ClusterIdentity {
   /** For a node that follows a cluster and is not bound to it: when no voter of it is left, look for another one. */
   #reconsider(others: readonly Peer[], isDeserted: boolean): ClusterIdentityStep | undefined {
     // Nodes that cannot vote do not count: two of them would each stay because of the other.
-    const hasVoter = others.some((peer) => peer.clusterId === this.#clusterId && peer.kind === 'voter');
+    const isServed = hasVoter(this.#clusterId, others);
+    const hasChoice = others.some((peer) => peer.kind === 'voter' && isOfAnother(peer, this.#clusterId));
     const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isGoingOn(peer, others));
-    return hasVoter && !isDeserted && !isOver ? undefined : { kind: 'forget' };
+    return (isServed || !hasChoice) && !isDeserted && !isOver ? undefined : { kind: 'forget' };
   }
 
   #onConflict(strangers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
@@ -351,6 +355,10 @@ export class ClusterIdentity {
     this.#remindAt = now + REMIND_MS;
     return { kind: 'conflict', conflict: this.#conflict };
   }
+}
+
+function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boolean {
+  return peers.some((peer) => peer.clusterId === clusterId && peer.kind === 'voter');
 }
 
 /** The cluster of most of these nodes; of equals the smallest id. */

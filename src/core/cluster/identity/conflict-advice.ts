@@ -2,6 +2,7 @@
 import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId } from '../../../model/ids.ts';
 import type { Conflict } from './cluster-identity.ts';
+import { shellWord } from '../../../model/printed-text.ts';
 
 interface Own {
   readonly ours: ClusterId;
@@ -11,27 +12,38 @@ interface Own {
 
 export function conflictAdvice({ theirs, node, gossip, goesOn }: Conflict, { ours, dataDir }: Own): string {
   const joining =
-    gossip === undefined ? '--join and the address of one of its nodes' : `--join ${formatEndpoint(gossip)}`;
+    gossip === undefined ? '--join and the address of one of its nodes' : `--join ${shellWord(formatEndpoint(gossip))}`;
   if (goesOn === 'theirs') {
-    const what = `cluster ${theirs} of this name goes on (node ${node}${placeOf(gossip)}), and this one, ${ours}, has stopped: it serves no shard and takes no writes; its data can be read`;
-    const aside = dataDir === undefined ? '' : `, run \`funknode recover rejoin ${quoted(dataDir)} --yes\``;
-    return `${what}. To bring this node in, stop it${aside} and start it again with ${joining}`;
+    const what =
+      `cluster ${theirs} has the same name and takes precedence (node ` +
+      `${node}${placeOf(gossip)}), so this cluster, ${ours}, has stopped: ` +
+      'it serves no shards and accepts no writes, but its data can still be read';
+    const aside = dataDir === undefined ? '' : `, run \`funknode recover rejoin ${shellWord(dataDir)} --yes\``;
+    return `${what}. To move this node to the other cluster, stop it${aside} and restart it with ${joining}`;
   }
   if (goesOn === 'ours')
-    return `node ${node}${placeOf(gossip)} is of another cluster of this name, ${theirs}, which has given way to this one and serves nothing. To bring its nodes in, stop each, run \`funknode recover rejoin DATA_DIR --yes\` there and start it again with --join and the address of a node of this cluster`;
-  return `node ${node}${placeOf(gossip)} is of another cluster of this name, ${theirs}, and neither has given way: both may serve the same shards. Stop the nodes of one, run \`funknode recover rejoin DATA_DIR --yes\` on each and start them again, or give one cluster another --cluster-name`;
+    return (
+      `node ${node}${placeOf(gossip)} belongs to another cluster with the same name, ` +
+      `${theirs}, which has yielded to this one and stopped serving. To move its nodes to this ` +
+      'cluster, stop each one, run `funknode recover rejoin DATA_DIR --yes` on it, and restart ' +
+      'it with --join and the address of a node of this cluster'
+    );
+  return (
+    `node ${node}${placeOf(gossip)} belongs to another cluster with the same name, ` +
+    `${theirs}, and neither cluster has yielded: both may be serving the same shards. ` +
+    'Stop the nodes of one cluster, run `funknode recover rejoin DATA_DIR --yes` on each ' +
+    'and restart them, or give one cluster a different --cluster-name'
+  );
 }
 
 /** The refusal of a write or a change. */
 export function hasYieldedTo(clusterId: ClusterId): string {
-  return `this cluster has stopped and takes no changes: cluster ${clusterId} of the same name goes on in its place`;
+  return (
+    'this cluster has stopped and accepts no changes: ' +
+    `it was superseded by cluster ${clusterId}, which has the same name`
+  );
 }
 
 function placeOf(gossip: Endpoint | undefined): string {
   return gossip === undefined ? '' : ` at ${formatEndpoint(gossip)}`;
-}
-
-/** Quoted for a shell. */
-function quoted(path: string): string {
-  return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }

@@ -5,17 +5,21 @@
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import type { ForwardedAnswer, ForwardedRequest } from '../../../wire/peer/peer-message.ts';
+import type { CarriedAnswer } from '../../../wire/kv/reply.ts';
+import { estimateSize } from '../../../wire/kv/request.ts';
+import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { FIRST_PULLING_ID, PulledAnswers } from './large-answers.ts';
 import { Pace } from './pace.ts';
-import type { OpenRequest, PendingRequests } from './pending-requests.ts';
+import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
 /** A leader that does not answer for so long has not got the request, or does not lead any more. */
 const SILENT_MS = 3_000;
 /** A former leader may still answer for so long, with what it had committed. */
 const LAST_ANSWER_MS = 250;
 const FRAME_BYTES = 512 * 1024;
+const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of version 0.2.0 or older to forward';
 
 interface Sent {
   readonly request: OpenRequest;
@@ -30,6 +34,7 @@ export class KvForwarding {
   #nextId: number | undefined;
   readonly #sent: InFlightMap<number, Sent> = new InFlightMap();
   readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
+  readonly #pulled: PulledAnswers;
   readonly #pace: Pace = new Pace();
   /** Messages with requests, less those with answers. */
   #underWay = 0;
@@ -40,14 +45,16 @@ export class KvForwarding {
   constructor(context: ClusterContext, pending: PendingRequests) {
     this.#context = context;
     this.#pending = pending;
+    this.#pulled = new PulledAnswers(context);
   }
 
   nextDeadline(): MonotonicMs {
-    return this.#gathered.size === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#underWay));
+    const dueAt = Math.min(this.#dueAt, this.#pulled.nextDeadline());
+    return this.#gathered.size === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#underWay));
   }
 
   forward(request: OpenRequest, to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const id = this.#nextId ?? Math.floor(this.#context.random.next() * 2 ** 32) * 2 ** 20;
+    const id = this.#nextId ?? FIRST_PULLING_ID + Math.floor(this.#context.random.next() * 2 ** 31) * 2 ** 20;
     this.#nextId = id + 1;
     this.count += 1;
     // Not later than the caller waits.
@@ -57,7 +64,7 @@ export class KvForwarding {
     const key = `${request.hops} ${to}`;
     const frame = this.#gathered.get(key) ?? { to, hops: request.hops, asks: [], bytes: 0 };
     frame.asks.push({ id, request: request.request });
-    frame.bytes += request.request.kind === 'item' ? request.request.item.length : 64;
+    frame.bytes += estimateSize(request.request);
     this.#gathered.set(key, frame);
     if (frame.bytes < FRAME_BYTES) return;
     this.#gathered.delete(key);
@@ -81,8 +88,31 @@ export class KvForwarding {
       if (sent === undefined || sent.to !== from) continue;
       this.#sent.delete(id);
       if (answer.kind === 'refused' && answer.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
+      else if (sent.request.request.kind === 'item' && answer.kind === 'refused' && answer.reason === OLD_TOO_LARGE)
+        this.#pending.answer(sent.request.asker, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
       else this.#pending.answer(sent.request.asker, answer);
     }
+  }
+
+  onAnswerPart(
+    from: MemberId,
+    part: Extract<PeerMessage, { kind: 'kvAnswerPart' }>,
+    now: MonotonicMs,
+    effects: ClusterEffect[],
+  ): void {
+    const { id, size } = part;
+    const sent = this.#sent.get(id);
+    if (sent?.to !== from) return this.#pulled.onPart(from, part, now, effects);
+    this.#sent.delete(id);
+    this.#underWay = Math.max(0, this.#underWay - 1);
+    const { request } = sent;
+    const done = (answer: CarriedAnswer | undefined, at: MonotonicMs): void => {
+      if (answer !== undefined) this.#pending.answer(request.asker, answer);
+      else if (request.request.kind !== 'item') this.#pending.retry(request, at);
+      // Refusals are small and never announced, so the write was committed.
+      else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));
+    };
+    this.#pulled.add(from, { id, size, done }, now, effects);
   }
 
   /** That member cannot be reached, or does not lead any more. */
@@ -94,7 +124,8 @@ export class KvForwarding {
     }
   }
 
-  tick(now: MonotonicMs): void {
+  tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#pulled.tick(now, effects);
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
     for (const [id, { request, deadline }] of this.#sent.entries()) {
@@ -104,11 +135,12 @@ export class KvForwarding {
       }
       this.#sent.delete(id);
       if (request.request.kind !== 'item') this.#pending.retry(request, now);
-      else this.#pending.answer(request.asker, { kind: 'unknown', reason: 'the leader did not answer' });
+      else this.#pending.answer(request.asker, { kind: 'unknown', reason: 'the leader did not respond' });
     }
   }
 
   end(reason: string): void {
+    this.#pulled.end();
     for (const { request } of this.#sent.values()) this.#pending.answer(request.asker, { kind: 'unknown', reason });
     this.#sent.clear();
     this.#gathered.clear();

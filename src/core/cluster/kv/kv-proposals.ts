@@ -1,12 +1,14 @@
 /**
  * Writes to the key-value store on the leader: those of one turn become one entry of the log, and each is answered when that entry is applied here.
- * A request ends as committed, refused before it was appended, or unknown (raft.md 6.3; I-22).
+ * A request ends as committed, refused before it was appended, or unknown (raft.md 6.3; I-22). Writes with large results wait until those before
+ * them are applied, so that the results that one turn builds stay within the limits.
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
 import type { KvReply } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
+import { ResultLimits, type WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { encodeKvItem } from '../../../wire/kv/batch.ts';
@@ -14,6 +16,7 @@ import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
 import { isOfStore } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { assessWrite } from './admission.ts';
 import { HISTORY } from './history.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
@@ -25,13 +28,18 @@ const BATCH_BYTES = 512 * 1024;
 interface Batch {
   readonly term: Term;
   readonly requests: readonly OpenRequest[];
+  /** The estimated cost of the requests, as a fraction of the limits. */
+  readonly share: number;
 }
 
 export class KvProposals {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #pace: Pace = new Pace();
+  readonly limits: ResultLimits;
   #gathered: OpenRequest[] = [];
+  /** The share of the first gathered request, if it had to wait for those before it; else 0. */
+  #waitingShare = 0;
   #hasStoreRequests = false;
   /** Proposed and not applied yet, by log index. */
   readonly #proposed: InFlightMap<LogIndex, Batch> = new InFlightMap();
@@ -44,11 +52,18 @@ export class KvProposals {
   constructor(context: ClusterContext, pending: PendingRequests) {
     this.#context = context;
     this.#pending = pending;
+    this.limits = new ResultLimits(context.config.resultKeysMax);
   }
 
   /** When {@link flush} is wanted. */
   nextDeadline(): MonotonicMs {
-    return this.#gathered.length === 0 ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
+    const mustWait = this.#waitingShare > 0 && !fitsBeside(this.#proposedShare(), this.#waitingShare);
+    return this.#gathered.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
+  }
+
+  /** Results are built only for entries that this node proposed in its present run. */
+  wantedResults({ index, term }: Entry): WantedResults {
+    return this.#proposed.get(index)?.term === term ? this.limits : 'none';
   }
 
   add(request: OpenRequest): void {
@@ -61,13 +76,47 @@ export class KvProposals {
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
     if (this.#hasStoreRequests) this.#openStore(now, effects);
-    const gathered = this.#withinQuota(this.#gathered);
-    this.#gathered = [];
+    const { admitted, shares } = this.#admit();
+    const gathered = this.#withinQuota(admitted);
     for (let from = 0; from < gathered.length; ) {
       const to = endOfBatch(gathered, from);
-      this.#propose(from === 0 && to === gathered.length ? gathered : gathered.slice(from, to), now, effects);
+      const requests = from === 0 && to === gathered.length ? gathered : gathered.slice(from, to);
+      const share = shares.size === 0 ? 0 : requests.reduce((sum, request) => sum + (shares.get(request) ?? 0), 0);
+      this.#propose({ requests, share }, now, effects);
       from = to;
     }
+  }
+
+  /** Takes the gathered requests that may be proposed now, in their order, and refuses those beyond the limits. */
+  #admit(): { readonly admitted: OpenRequest[]; readonly shares: ReadonlyMap<OpenRequest, number> } {
+    const { kv } = this.#context.ownMember.replica.state;
+    const admitted: OpenRequest[] = [];
+    const shares = new Map<OpenRequest, number>();
+    let total = this.#proposedShare();
+    let taken = 0;
+    this.#waitingShare = 0;
+    for (const open of this.#gathered) {
+      const share = open.request.kind === 'item' ? assessWrite(kv, open.request.item, this.limits) : 0;
+      if (typeof share !== 'number') this.#pending.answer(open.asker, share);
+      else if (fitsBeside(total, share)) {
+        admitted.push(open);
+        if (share > 0) shares.set(open, share);
+        total += share;
+      } else {
+        this.#waitingShare = share;
+        break;
+      }
+      taken += 1;
+    }
+    this.#gathered = this.#gathered.slice(taken);
+    this.#hasStoreRequests = this.#gathered.some(({ request }) => isOfStore(request));
+    return { admitted, shares };
+  }
+
+  #proposedShare(): number {
+    let sum = 0;
+    for (const { share } of this.#proposed.values()) sum += share;
+    return sum;
   }
 
   #withinQuota(requests: OpenRequest[]): OpenRequest[] {
@@ -75,7 +124,7 @@ export class KvProposals {
     const refusals = beyondQuota(ownMember.replica.state.kv, requests, config.quotaBytes);
     if (refusals.length === 0) return requests;
     // Not as the store itself refuses: that would say that no earlier attempt of a session took effect.
-    const reason = `keys and values have reached the quota of ${config.quotaBytes} bytes: delete some`;
+    const reason = `keys and values have reached the quota of ${config.quotaBytes} bytes: delete some keys`;
     for (const { asker } of refusals) this.#pending.answer(asker, refused('STORAGE_FULL', reason));
     return requests.filter((request) => !refusals.includes(request));
   }
@@ -142,7 +191,7 @@ export class KvProposals {
     }
   }
 
-  #propose(requests: readonly OpenRequest[], now: MonotonicMs, effects: ClusterEffect[]): void {
+  #propose({ requests, share }: Omit<Batch, 'term'>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const items = requests.map(({ request }) => (request as Extract<typeof request, { kind: 'item' }>).item);
     const requestId = this.#context.nextRequestId();
@@ -158,7 +207,7 @@ export class KvProposals {
     }
     this.batches += 1;
     this.items += requests.length;
-    this.#proposed.set(raft.lastIndex, { term: raft.term, requests });
+    this.#proposed.set(raft.lastIndex, { term: raft.term, requests, share });
     this.#indexOf.set(requestId, raft.lastIndex);
   }
 
@@ -180,6 +229,10 @@ export class KvProposals {
     this.#proposed.delete(index);
     for (const { asker } of batch?.requests ?? []) this.#pending.answer(asker, unknown(reason));
   }
+}
+
+function fitsBeside(total: number, share: number): boolean {
+  return total === 0 || share === 0 || total + share <= 1;
 }
 
 function unknown(reason: string): { readonly kind: 'unknown'; readonly reason: string } {

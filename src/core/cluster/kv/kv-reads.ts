@@ -4,6 +4,9 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
+import type { KvReply } from '../../../model/kv.ts';
+import { isResultLimitText, resultLimitText } from '../../../wire/kv/store-errors.ts';
+import { ResultLimits } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -11,12 +14,18 @@ import type { LeaseClock } from './lease-clock.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 
+/** Once the results of a turn reach this fraction of the limits, further reads wait for the next turn, by when those results have been sent. */
+const TURN_LOAD_MAX = 1 / 8;
+
 export class KvReads {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #leases: LeaseClock;
   readonly #pace: Pace = new Pace();
+  readonly #limits: ResultLimits;
   #gathered: OpenRequest[] = [];
+  /** Reads that may be served, and wait for the next turn. */
+  #deferred: OpenRequest[] = [];
   readonly #asked: Map<RequestId, readonly OpenRequest[]> = new Map();
   /** The read index is known, and the state is not applied that far yet. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly OpenRequest[] }[] = [];
@@ -28,6 +37,7 @@ export class KvReads {
     this.#context = context;
     this.#pending = pending;
     this.#leases = leases;
+    this.#limits = new ResultLimits(context.config.resultKeysMax);
   }
 
   add(request: OpenRequest): void {
@@ -35,7 +45,14 @@ export class KvReads {
   }
 
   nextDeadline(): MonotonicMs {
+    if (this.#deferred.length > 0) return Number.NEGATIVE_INFINITY;
     return this.#gathered.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#asked.size));
+  }
+
+  /** The start of a turn. */
+  beginTurn(now: MonotonicMs): void {
+    this.#limits.reset();
+    if (this.#deferred.length > 0) for (const request of this.#deferred.splice(0)) this.#serve(request, now);
   }
 
   /** Refuses reads that a leader or a quorum did not confirm in time. */
@@ -103,7 +120,7 @@ export class KvReads {
     }
     const code = outcome.kind === 'refused' ? outcome.code : 'NOT_LEADER';
     for (const request of requests) {
-      if (code === 'BUSY') this.#pending.answer(request.asker, refused('BUSY', 'too many reads wait'));
+      if (code === 'BUSY') this.#pending.answer(request.asker, refused('BUSY', 'too many reads are pending'));
       else if (code === 'STOPPED') this.#pending.answer(request.asker, refused('STOPPED', 'the node is stopping'));
       else this.#pending.retry(request, now);
     }
@@ -118,7 +135,12 @@ export class KvReads {
   }
 
   end(reason: string): void {
-    const all = [this.#gathered, ...this.#asked.values(), ...this.#confirmed.map(({ requests }) => requests)];
+    const all = [
+      this.#gathered,
+      this.#deferred.splice(0),
+      ...this.#asked.values(),
+      ...this.#confirmed.map(({ requests }) => requests),
+    ];
     for (const { asker } of all.flat()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     this.#gathered = [];
     this.#asked.clear();
@@ -134,9 +156,13 @@ export class KvReads {
   #serve(open: OpenRequest, now: MonotonicMs): void {
     const { asker, request } = open;
     const { kv } = this.#context.ownMember.replica.state;
-    if (request.kind === 'read') this.#pending.answer(asker, { kind: 'reply', reply: kv.range(request.query) });
-    else if (request.kind === 'store')
-      this.#pending.answer(asker, { kind: 'reply', reply: kv.read(request.operation) });
+    const limits = this.#limits;
+    const hasResult = request.kind === 'read' || request.kind === 'store';
+    if (hasResult && limits.load >= TURN_LOAD_MAX) this.#deferred.push(open);
+    else if (request.kind === 'read') this.#answer(open, kv.range(request.query, limits));
+    else if (request.kind === 'store') this.#answer(open, kv.read(request.operation, limits));
+    else if (request.kind === 'readLease' && request.withKeys && kv.keyCountOfLease(request.id) > limits.keysMax)
+      this.#pending.answer(asker, refused('TOO_LARGE', resultLimitText(`return more than ${limits.keysMax} keys`)));
     else if (request.kind === 'readAuth')
       this.#pending.answer(asker, {
         kind: 'store',
@@ -144,6 +170,11 @@ export class KvReads {
         result: { kind: 'auth', auth: kv.auth },
       });
     else if (request.kind !== 'item') this.#leases.answer(open, request, now);
+  }
+
+  #answer({ asker }: OpenRequest, reply: KvReply): void {
+    const isTooLarge = reply.kind === 'refused' && isResultLimitText(reply.reason);
+    this.#pending.answer(asker, isTooLarge ? refused('TOO_LARGE', reply.reason) : { kind: 'reply', reply });
   }
 }
 

@@ -10,15 +10,16 @@ import { randomBelow } from '../../../base/random.ts';
 import type { LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import type { KvDeskStats } from '../../../model/node-stats.ts';
-import type { KvAnswer, KvReply, KvRequest, Revision } from '../../../model/kv.ts';
+import type { KvReply, KvRequest, Revision } from '../../../model/kv.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
 import type { Entry } from '../../../model/log.ts';
+import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
-import { decodeKvItem, encodeKvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, encodeKvItem, isAuthItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { CarriedAnswer } from '../../../wire/kv/reply.ts';
 import { carried, type CarriedRequest, checkCarried, isOfStore } from '../../../wire/kv/request.ts';
-import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
+import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import { hasYieldedTo } from '../identity/conflict-advice.ts';
 import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
@@ -27,7 +28,15 @@ import { KvForwarding } from './kv-forwarding.ts';
 import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
 import { LeaseClock } from './lease-clock.ts';
-import { type Asker, type OpenRequest, PendingRequests, refused } from './pending-requests.ts';
+import {
+  type Asker,
+  invalid,
+  NODE_REMOVED,
+  type OpenRequest,
+  PendingRequests,
+  refused,
+  type WriteKind,
+} from './pending-requests.ts';
 import { type CarriedStoreRequest, carriedStoreRequest } from './store-requests.ts';
 
 /** Beyond it a request is refused as BUSY (raft.md 6.3). */
@@ -82,6 +91,21 @@ export class KvService {
     };
   }
 
+  /** The most keys in one result. */
+  get keysMax(): number {
+    return this.#proposals.limits.keysMax;
+  }
+
+  /** The start of a turn: the results of the last turn have been sent. */
+  beginTurn(now: MonotonicMs): void {
+    this.#proposals.limits.reset();
+    this.#reads.beginTurn(now);
+  }
+
+  wantedResults(entry: Entry): WantedResults {
+    return this.#proposals.wantedResults(entry);
+  }
+
   nextDeadline(): MonotonicMs {
     if (this.#pending.hasAnswers) return Number.NEGATIVE_INFINITY;
     return Math.min(
@@ -133,7 +157,7 @@ export class KvService {
     try {
       return carriedStoreRequest(request, this.#leases.ttlMin, this.#context);
     } catch (error) {
-      return `the request cannot be written: ${error instanceof Error ? error.message : String(error)}`;
+      return `failed to encode the request: ${error instanceof Error ? error.message : String(error)}`;
     }
   }
 
@@ -147,14 +171,16 @@ export class KvService {
   /** `role`: what the certificate of the sender is for; undefined without TLS. */
   onPeerMessage(
     { from, role }: { readonly from: MemberId; readonly role: NodeKind | undefined },
-    message: Extract<PeerMessage, { kind: 'kvRequests' | 'kvAnswers' }>,
+    message: KvMessage,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
     if (message.kind === 'kvAnswers') return this.#forwarding.onAnswers(from, message.answers, now);
+    if (message.kind === 'kvAnswerPart') return this.#forwarding.onAnswerPart(from, message, now, effects);
+    if (message.kind === 'kvAnswerPull') return this.#pending.kept.onPull(from, message, now, effects);
     for (const { id, request } of message.asks)
       this.#take(
-        { kind: 'peer', from, id, hidesPasswords: role === 'non-member' },
+        { kind: 'peer', from, id, write: writeKindOf(request), hidesPasswords: role === 'non-member' },
         request,
         { hops: message.hops, until: now + FORWARDED_PATIENCE_MS },
         now,
@@ -188,7 +214,8 @@ export class KvService {
   /** Before Raft acts in a turn: gives it the requests that the turn has gathered. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#watchLeader(now);
-    this.#forwarding.tick(now);
+    this.#forwarding.tick(now, effects);
+    this.#pending.kept.tick(now);
     this.#reads.tick(now);
     this.#retryHeld(now, effects);
     this.#sweepSessions(now);
@@ -220,11 +247,14 @@ export class KvService {
     effects: ClusterEffect[],
   ): void {
     if (request.kind === 'item' && request.item.length > KV_REQUEST_BYTES_MAX) {
-      const reason = `a request may have at most ${KV_REQUEST_BYTES_MAX} bytes`;
+      const reason = `a request must not exceed ${KV_REQUEST_BYTES_MAX} bytes`;
       return this.#pending.answerUncounted(asker, refused('TOO_LARGE', reason));
     }
     if (this.#pending.open >= WAITING_MAX)
-      return this.#pending.answerUncounted(asker, refused('BUSY', `${WAITING_MAX} requests wait on this node already`));
+      return this.#pending.answerUncounted(
+        asker,
+        refused('BUSY', `${WAITING_MAX} requests are already pending on this node`),
+      );
     this.#pending.open += 1;
     const open: OpenRequest = { asker, request, hops, deadline: until };
     if (!this.#dispatch(open, now, effects)) this.#pending.hold(open, now);
@@ -236,6 +266,12 @@ export class KvService {
     const { request } = open;
     if ((request.kind === 'item' || request.kind === 'renewLease') && replica.yieldsTo !== undefined) {
       this.#pending.answer(open.asker, refused('NOT_A_MEMBER', hasYieldedTo(replica.yieldsTo)));
+      return true;
+    }
+    if (replica.state.hasRemoved(self) && !concernsUsers(request)) {
+      // A node that forwarded the request tries another voter.
+      const code = open.asker.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
+      this.#pending.answer(open.asker, refused(code, NODE_REMOVED));
       return true;
     }
     const isInGroup = replica.isInGroup(self);
@@ -252,7 +288,7 @@ export class KvService {
       return true;
     }
     if (open.hops >= HOPS_MAX) {
-      this.#pending.answer(open.asker, refused('NO_LEADER', 'this node does not lead'));
+      this.#pending.answer(open.asker, refused('NO_LEADER', 'this node is not the leader'));
       return true;
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
@@ -327,10 +363,16 @@ function readRequest(request: KvRequest): CarriedRequest | string {
     return read;
   } catch (error) {
     if (error instanceof InvariantError) throw error;
-    return error instanceof FunkError ? error.message : `the request cannot be read: ${String(error)}`;
+    return error instanceof FunkError ? error.message : `failed to decode the request: ${String(error)}`;
   }
 }
 
-function invalid(reason: string): KvAnswer {
-  return { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } };
+function writeKindOf(request: CarriedRequest): WriteKind | undefined {
+  if (request.kind !== 'item') return undefined;
+  return isOfStore(request) ? 'etcd' : 'kv';
+}
+
+/** A removed node still authenticates callers, so that an operator can inspect it and add it again. */
+function concernsUsers(request: CarriedRequest): boolean {
+  return request.kind === 'readAuth' || (request.kind === 'item' && isAuthItem(request.item));
 }

@@ -9,6 +9,7 @@ import type { WatchId } from '../../kv/messages.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';
+import { NODE_REMOVED } from './pending-requests.ts';
 
 /** Events that a step looks at: about half a millisecond. */
 const STEP_EVENTS = 1_000;
@@ -40,6 +41,7 @@ export class KvWatches {
       switch (change.kind) {
         case 'open':
           this.wasAsked = true;
+          watchers.eventsMax = this.#context.ownMember.kv.keysMax;
           watchers.open(change.watch, change.request);
           break;
         case 'pause':
@@ -61,6 +63,8 @@ export class KvWatches {
   /** The end of a turn. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const watchers = this.#watchers;
+    const { replica, self } = this.#context.ownMember;
+    if (watchers.size > 0 && replica.state.hasRemoved(self)) watchers.end(NODE_REMOVED);
     if (watchers.isBehind && now >= this.#stepAt) {
       watchers.catchUp(STEP_EVENTS);
       this.#stepAt = now + REST_MS;

@@ -9,13 +9,27 @@ import { type CarriedAnswer, type StoreOnlyResult, writeAnswer } from '../../../
 import type { CarriedRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
+import { FIRST_PULLING_ID, KeptAnswers } from './large-answers.ts';
 
-/** So that it fits a frame. For a larger range ask a node that has the state itself, or ask for a part. */
-const ANSWER_BYTES_MAX: number = 4 * 1024 * 1024;
+/** Version 0.2.0 cannot pull an answer, so it must fit a frame. */
+const OLD_ANSWER_BYTES_MAX: number = 4 * 1024 * 1024;
+/** What version 0.2.0 says about a larger answer, even if it is the answer to a committed write. */
+export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: ask for a part of the range';
+/** Once a turn has sent this much to one node, that node pulls further answers, except small ones: a link drops what it cannot queue. */
+const PUSHED_BYTES_MAX: number = 1024 * 1024;
+const SMALL_ANSWER_BYTES = 1_024;
 /** A frame is sent when it holds so much. */
 const FRAME_BYTES = 256 * 1024;
 /** While requests wait for a leader, it is looked for in this interval. */
 const LOOK_MS = 20;
+
+export const NODE_REMOVED = 'this node was removed from the cluster and no longer serves keys: use another node';
+
+export type WriteKind = 'kv' | 'etcd';
+
+interface PeerAnswer extends ForwardedAnswer {
+  readonly write: WriteKind | undefined;
+}
 
 export type Asker =
   | { readonly kind: 'local'; readonly requestId: RequestId }
@@ -27,6 +41,8 @@ export type Asker =
       readonly from: MemberId;
       readonly id: number;
       readonly done?: StoreOnlyResult;
+      /** Set if the request is a write, and which API it came through. */
+      readonly write?: WriteKind | undefined;
       /** It is told of users, and not what the store keeps of their passwords. */
       readonly hidesPasswords?: boolean;
     }
@@ -53,13 +69,16 @@ export class PendingRequests {
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #local: KvOutcome[] = [];
   #store: StoreOutcome[] = [];
-  readonly #peers: Map<MemberId, ForwardedAnswer[]> = new Map();
+  readonly #peers: Map<MemberId, PeerAnswer[]> = new Map();
+  /** Large answers, until other nodes have pulled them. */
+  readonly kept: KeptAnswers;
   /** Requests that were accepted and not answered yet. */
   open = 0;
   readonly counts = { refused: 0, unknown: 0 };
 
   constructor(context: ClusterContext) {
     this.#context = context;
+    this.kept = new KeptAnswers(context);
   }
 
   /** Answers wait to be sent. */
@@ -68,7 +87,7 @@ export class PendingRequests {
   }
 
   nextDeadline(): MonotonicMs {
-    return this.#retryAt;
+    return Math.min(this.#retryAt, this.kept.nextDeadline());
   }
 
   hold(request: OpenRequest, now: MonotonicMs): void {
@@ -111,7 +130,11 @@ export class PendingRequests {
       this.#local.push({ requestId: asker.requestId, answer: kvAnswerOf(answer) });
     } else if (asker.kind === 'peer') {
       const given = asker.hidesPasswords === true ? withoutPasswords(answer) : answer;
-      const forwarded = { id: asker.id, answer: asker.done === undefined ? given : told(given, asker.done) };
+      const forwarded = {
+        id: asker.id,
+        write: asker.write,
+        answer: asker.done === undefined ? given : told(given, asker.done),
+      };
       const answers = this.#peers.get(asker.from);
       if (answers === undefined) this.#peers.set(asker.from, [forwarded]);
       else answers.push(forwarded);
@@ -133,31 +156,38 @@ export class PendingRequests {
     this.#peers.clear();
   }
 
-  #flushTo(to: MemberId, all: readonly ForwardedAnswer[], effects: ClusterEffect[]): void {
+  #flushTo(to: MemberId, all: readonly PeerAnswer[], effects: ClusterEffect[]): void {
     let answers: ForwardedAnswer[] = [];
-    let bytes = 0;
-    for (const one of all) {
-      const size = sizeOf(one.answer);
-      const isTooLarge = size > ANSWER_BYTES_MAX;
-      answers.push(
-        isTooLarge
-          ? {
-              id: one.id,
-              answer: refused(
-                'TOO_LARGE',
-                'the answer is too large to be sent between nodes: ask for a part of the range',
-              ),
-            }
-          : one,
-      );
-      bytes += isTooLarge ? 0 : size;
-      if (bytes < FRAME_BYTES) continue;
+    let frameBytes = 0;
+    let pushedBytes = this.kept.hasAnyFor(to) ? PUSHED_BYTES_MAX : 0;
+    for (const { id, answer, write } of all) {
+      const encoded = encodeIfLarge(answer);
+      const canPull = id >= FIRST_PULLING_ID;
+      const bytesMax = canPull ? Math.max(SMALL_ANSWER_BYTES, PUSHED_BYTES_MAX - pushedBytes) : OLD_ANSWER_BYTES_MAX;
+      const isPushed = encoded === undefined || encoded.length <= bytesMax;
+      if (!isPushed && canPull && this.kept.offer(to, id, encoded, effects)) continue;
+      if (canPull) answers.push({ id, answer: isPushed ? answer : whenOutOfSpace(write) });
+      else answers.push({ id, answer: forOldNode(isPushed ? answer : whenTooLargeForOldNode(write), write) });
+      const size = (isPushed ? encoded?.length : undefined) ?? 64;
+      pushedBytes += size;
+      frameBytes += size;
+      if (frameBytes < FRAME_BYTES) continue;
       this.#context.router.send(to, { kind: 'kvAnswers', answers }, effects);
       answers = [];
-      bytes = 0;
+      frameBytes = 0;
     }
     if (answers.length > 0) this.#context.router.send(to, { kind: 'kvAnswers', answers }, effects);
   }
+}
+
+function whenOutOfSpace(write: WriteKind | undefined): KvAnswer {
+  const why = 'too many large responses are being sent between nodes';
+  return write === undefined ? refused('BUSY', why) : committedWithoutResult(why);
+}
+
+function whenTooLargeForOldNode(write: WriteKind | undefined): KvAnswer {
+  if (write === undefined) return refused('TOO_LARGE', OLD_TOO_LARGE);
+  return committedWithoutResult('its response is too large for a node of version 0.2.0 or older');
 }
 
 function withoutPasswords(answer: CarriedAnswer): CarriedAnswer {
@@ -171,9 +201,24 @@ export function refused(code: KvRefusal, reason: string): KvAnswer {
   return { kind: 'refused', code, reason };
 }
 
+export function invalid(reason: string): KvAnswer {
+  return { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } };
+}
+
+/** Returns the answer to a write that took effect, but whose result cannot reach the caller. */
+export function committedWithoutResult(why: string): KvAnswer {
+  return { kind: 'reply', reply: { kind: 'refused', code: 'REPLY_GONE', reason: `the request took effect; ${why}` } };
+}
+
+/** Version 0.2.0 would report REPLY_GONE to a client of etcd as a refusal. */
+function forOldNode(answer: CarriedAnswer, write: WriteKind | undefined): CarriedAnswer {
+  if (write !== 'etcd' || answer.kind !== 'reply' || answer.reply.kind === 'done') return answer;
+  return answer.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: answer.reply.reason } : answer;
+}
+
 function kvAnswerOf(answer: CarriedAnswer): KvAnswer {
   const isForStore = answer.kind === 'store' || (answer.kind === 'refused' && answer.code === 'OLD_MEMBER');
-  return isForStore ? { kind: 'unknown', reason: 'the answer is not one to this request' } : (answer as KvAnswer);
+  return isForStore ? { kind: 'unknown', reason: 'the response does not match the request' } : (answer as KvAnswer);
 }
 
 function storeAnswerOf(answer: CarriedAnswer, done: StoreResult | undefined): StoreAnswer {
@@ -182,6 +227,7 @@ function storeAnswerOf(answer: CarriedAnswer, done: StoreResult | undefined): St
   const { reply } = answer;
   if (reply.kind === 'done')
     return done === undefined ? reply : { kind: 'done', revision: reply.revision, result: done };
+  if (reply.code === 'REPLY_GONE') return { kind: 'unknown', reason: reply.reason, isCommitted: true };
   // Refusals that concern sessions come only to requests of one.
   return reply as Extract<StoreAnswer, { kind: 'refused' }>;
 }
@@ -191,14 +237,13 @@ function told(answer: CarriedAnswer, result: StoreOnlyResult): CarriedAnswer {
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }
 
-/** Roughly: most answers have a few bytes, and are not encoded for this. */
-function sizeOf(answer: CarriedAnswer): number {
-  if (answer.kind === 'refused' || answer.kind === 'unknown') return 64;
+/** Returns undefined for answers that are certainly small. Most are, and they are not encoded twice. */
+function encodeIfLarge(answer: CarriedAnswer): Uint8Array | undefined {
+  if (answer.kind === 'refused' || answer.kind === 'unknown') return undefined;
   const result =
     answer.kind === 'store' ? answer.result : answer.reply.kind === 'done' ? answer.reply.result : undefined;
-  if (result === undefined) return 64;
-  if (result.kind === 'put' && result.prev === undefined) return 16;
+  if (result === undefined || (result.kind === 'put' && result.prev === undefined)) return undefined;
   const out = new ByteWriter(1_024);
   writeAnswer(out, answer);
-  return out.size;
+  return out.take();
 }

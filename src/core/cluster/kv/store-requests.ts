@@ -4,6 +4,7 @@ import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
 import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
 import type { StoreRequest, StoreResult } from '../../../model/store-request.ts';
+import { problemOfAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';
 import { LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
@@ -45,7 +46,9 @@ export function carriedStoreRequest(
     case 'revokeLease':
       return { request: itemOf({ kind: 'revokeLease', id: request.id, term: undefined }), done: DONE };
     case 'changeAuth':
-      return { request: itemOf({ kind: 'auth', change: request.change }), done: DONE };
+      return (
+        problemOfAuthChange(request.change) ?? { request: itemOf({ kind: 'auth', change: request.change }), done: DONE }
+      );
     case 'renewLease':
     case 'readLease':
     case 'listLeases':

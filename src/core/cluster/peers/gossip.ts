@@ -15,9 +15,10 @@ import { RemovedMembers } from './removed-members.ts';
 
 /** Changes of members are gathered for so long before their addresses are written to disk. */
 const REMEMBER_EVERY_MS = 2_000;
-const NAME_CURE = 'give this node another --node-id';
+const NAME_CURE = 'give this node a different --node-id';
 const COPY_CURE =
-  'one of the two runs from a copy of the other’s data. To make a new node of this one, start it with an empty data directory and without the --node-id of the other';
+  "one of the two was started from a copy of the other's data. To run this one as a new node, " +
+  "start it with an empty data directory and without the other's --node-id";
 
 type JoinRequest = ClusterRequest & { readonly kind: 'join' };
 
@@ -181,7 +182,7 @@ export class Gossip {
         this.#tell(this.removed.told(event), effects);
         return;
       case 'nameConflict':
-        warn(`two processes have the node id ${event.name}: give one of them another --node-id`, effects);
+        warn(`two processes have the node id ${event.name}: give one of them a different --node-id`, effects);
         return;
       case 'nameLost': {
         const reason = `${event.reason}: ${event.isCopy ? COPY_CURE : NAME_CURE}`;
@@ -193,16 +194,19 @@ export class Gossip {
         return;
       case 'queueDeep': {
         const dropped = event.dropped === 0 ? '' : `; ${event.dropped} were dropped`;
-        warn(`gossip is overloaded: ${event.depth} messages wait in the ${event.queue} queue${dropped}`, effects);
+        warn(
+          `gossip is overloaded: ${event.depth} messages are waiting in the ${event.queue} queue${dropped}`,
+          effects,
+        );
         return;
       }
       case 'tagsMissing': {
-        const more = event.unwarned === 0 ? '' : ` (and ${event.unwarned} such failures before)`;
-        warn(`not all tags of node ${event.node} are known here: ${event.reason}${more}`, effects);
+        const more = event.unwarned === 0 ? '' : ` (and ${event.unwarned} similar failures before)`;
+        warn(`failed to fetch all tags of node ${event.node}: ${event.reason}${more}`, effects);
         return;
       }
       case 'keyringNotSaved':
-        warn(`the keyring has changed, and its file could not be written: ${event.reason}`, effects);
+        warn(`the keyring changed, but the keyring file could not be written: ${event.reason}`, effects);
         return;
       case 'keysChanged':
       case 'userEvent':

@@ -7,7 +7,8 @@ import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
-import type { PeerFrame, PeerMessage, PeerResponse } from '../../../wire/peer/peer-message.ts';
+import { isKvMessage, type PeerFrame, type PeerMessage, type PeerResponse } from '../../../wire/peer/peer-message.ts';
+import type { RespondToStop } from '../voters/stop-requests.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
@@ -54,7 +55,8 @@ export class PeerRouter {
     try {
       frame = this.#codec.decode(bytes);
     } catch (error) {
-      if (!(error instanceof DecodeError)) throw error;
+      if (!(error instanceof DecodeError))
+        effects.push({ kind: 'failure', entryPoint: 'peer', operation: 'decoding a frame', error });
       drop('peer', 'malformed frame', effects);
       return;
     }
@@ -81,8 +83,7 @@ export class PeerRouter {
     else if (message.kind === 'response') this.#onResponse(from, message.answer, now, effects);
     else if (!isOurs || (isForRaft(message) && replica.raft === undefined)) this.#onForeign(frame, effects);
     else if (message.kind === 'lease') shardingDriver.onLeaseFrame(from, message, now, effects);
-    else if (message.kind === 'kvRequests' || message.kind === 'kvAnswers')
-      kv.onPeerMessage({ from, role: sender?.role }, message, now, effects);
+    else if (isKvMessage(message)) kv.onPeerMessage({ from, role: sender?.role }, message, now, effects);
     else if (message.kind === 'handOver') shardingDriver.onStateMessage(from, message, effects);
     else if (message.kind === 'handOverAck') shardingDriver.onStateAck(from, message, now, effects);
     else {
@@ -103,6 +104,7 @@ export class PeerRouter {
 
   #onResponse(from: MemberId, answer: PeerResponse, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (answer.kind === 'done') this.#context.gracefulLeave.onRetired(from, now, effects);
+    else if (answer.kind === 'voteKept') this.#context.gracefulLeave.onVoteKept(from);
     else if (answer.kind === 'shardHold') this.#context.shardHolds.onAnswer(from, answer, now);
     else if (answer.kind === 'tooOld') this.#context.ownMember.features.onTooOld(answer.since, now);
     else this.#context.clusterJoin.onAnswer(from, answer, now);
@@ -137,28 +139,24 @@ export class PeerRouter {
     } else if (request.ask === 'shardHold') {
       const hold = this.#context.shardHolds.answerTo(frame.from, now);
       if (hold !== undefined) respond(hold, effects);
+    } else if (request.ask === 'endDrain') {
+      this.#context.gracefulLeave.onEndDrain();
     } else if (!replica.isLeader) {
       respond({ kind: 'refused', reason: 'does not lead', leader: replica.knownLeader(self, now).leader }, effects);
     } else {
-      autopilot.retire(
-        frame.from,
-        (outcome, _now, out) =>
-          respond(
-            outcome.kind === 'refused'
-              ? { kind: 'refused', reason: outcome.reason, leader: undefined }
-              : { kind: 'done' },
-            out,
-          ),
-        now,
-        effects,
-      );
+      const isRetire = request.ask === 'retire';
+      // Nodes before 0.3.0 only send `retire`, and only understand `done`.
+      const onDecision: RespondToStop = (decision, out) =>
+        respond({ kind: decision === 'removed' || isRetire ? 'done' : 'voteKept' }, out);
+      autopilot.onStopRequest(frame.from, { hasSuccessor: isRetire, respond: onDecision }, now);
     }
   }
 }
 
 /** Their parts report it themselves when one of them concerns others. */
-function isRoutine({ kind }: PeerMessage): boolean {
-  return kind === 'raft' || kind === 'lease' || kind === 'kvRequests' || kind === 'kvAnswers' || kind === 'follow';
+function isRoutine(message: PeerMessage): boolean {
+  const { kind } = message;
+  return kind === 'raft' || kind === 'lease' || kind === 'follow' || isKvMessage(message);
 }
 
 /** Messages that only a member of the Raft group can take. */

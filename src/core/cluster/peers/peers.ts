@@ -18,6 +18,7 @@ import {
   TAG_EP_LIVENESS,
   TAG_EP_RAFT,
   TAG_FEATURES,
+  TAG_MIN_VOTERS,
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
@@ -65,6 +66,8 @@ export interface Peer {
   readonly reads: number;
   /** How much operators want it to lead; see {@link LEADER_PRIORITY_MAX}. */
   readonly priority: number;
+  /** The minimum number of voters that its options declare; 0 for none. */
+  readonly votersMin: number;
 }
 
 /** Why a join through an address failed. */
@@ -143,10 +146,10 @@ export class Peers {
     return this.peer(node)?.isAlive === true && !this.#serf.isSuspect(node);
   }
 
-  /** Members that should not lead. */
+  /** Members that should not lead: unfit ones, and those that are stopping. */
   unfit(): MemberId[] {
     return this.all()
-      .filter((peer) => peer.isUnfit)
+      .filter((peer) => peer.isUnfit || this.isLeaving(peer.node))
       .map((peer) => peer.member);
   }
 
@@ -356,7 +359,7 @@ export class Peers {
       const isIn = addresses.some((at) => this.#isMember(at)) || keys.some((key) => this.#hasJoined(key));
       if (isIn) return [];
       const failure = keys.map((key) => this.#answers.get(key)).find((answer) => answer !== undefined);
-      if (failure === undefined) return [`${name}: no answer yet`];
+      if (failure === undefined) return [`${name}: no response yet`];
       return [keys.includes(name) ? failure.text : `${name}: ${failure.text}`];
     });
   }
@@ -439,6 +442,7 @@ export class Peers {
       isUnfit: member.tags.has(TAG_STORAGE) || member.tags.has(TAG_HEALTH_PROBLEM),
       reads: featuresOf(member.tags.get(TAG_FEATURES)),
       priority: priorityOf(member.tags.get(TAG_PRIORITY)),
+      votersMin: Number(/^[1-7]$/.exec(member.tags.get(TAG_MIN_VOTERS) ?? '')?.[0] ?? 0),
     };
   }
 }
@@ -448,7 +452,7 @@ export function mergeFilterFor(clusterName: string): (tags: ReadonlyMap<string, 
   return (tags) => {
     const name = tags.get(TAG_SERVICE_NAME);
     if (!tags.has(TAG_EP_RAFT) || name === undefined || name === clusterName) return undefined;
-    return `it is of cluster "${name}", not "${clusterName}"`;
+    return `it belongs to cluster "${name}", not "${clusterName}"`;
   };
 }
 

@@ -15,6 +15,7 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   snapshotChunk: 'voter',
   digestDiffers: 'voter',
   kvAnswers: 'voter',
+  kvAnswerPart: 'voter',
   lease: 'non-voter',
   handOver: 'non-voter',
   handOverAck: 'non-voter',
@@ -23,6 +24,8 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   snapshotAck: 'non-voter',
   digest: 'non-voter',
   kvRequests: 'non-voter',
+  // A node can pull only the answers to its own requests.
+  kvAnswerPull: 'non-member',
   request: 'non-member',
   response: 'non-member',
 };
@@ -49,6 +52,6 @@ function neededFor(message: PeerMessage): NodeKind {
 
 /** The reason to drop the frame; undefined if its sender may send it. */
 export function wrongSender({ from, message }: PeerFrame, { nodeId, role }: NodeProof): string | undefined {
-  if (nodeId !== undefined && nodeIdOf(from) !== nodeId) return 'its sender has the certificate of another node';
-  return mayBe(role, neededFor(message)) ? undefined : 'its sender has a certificate for a lesser role';
+  if (nodeId !== undefined && nodeIdOf(from) !== nodeId) return "the sender presented another node's certificate";
+  return mayBe(role, neededFor(message)) ? undefined : "the sender's certificate is for a less privileged role";
 }

@@ -1,5 +1,6 @@
 /** What a replica needs of whatever agrees on its log: the Raft core, or a standalone etcd. */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MemberId } from '../../../model/ids.ts';
 import type { RaftStats } from '../../../model/node-stats.ts';
 import type { EtcdLogEffect } from '../../etcd/messages.ts';
 import type { RaftEffect, RaftInput, RaftReadings } from '../../raft/messages.ts';
@@ -11,6 +12,8 @@ export interface Consensus extends RaftReadings {
   readonly unsyncedSince: MonotonicMs | undefined;
   readonly compactFloor: number;
   readonly stats: RaftStats;
+  /** This node leads, and the member currently answers it. Absent where no node votes. */
+  hears?(member: MemberId): boolean;
   step(input: RaftInput, now: MonotonicMs, effects: ConsensusEffect[]): void;
   tick(now: MonotonicMs, effects: ConsensusEffect[]): void;
   nextDeadline(): MonotonicMs;

@@ -67,7 +67,9 @@ export class EpochLift {
       if (this.#warnedOf === this.#above) return false;
       this.#warnedOf = this.#above;
       warn(
-        `another cluster of this name, which has given way to this one, used fencing tokens up to ${this.#above}, far above those of this cluster: a store that has seen them refuses writes from here until its record of them is reset`,
+        'another cluster with the same name, which has yielded to this one, issued fencing ' +
+          `tokens up to ${this.#above}, far above this cluster's: a store that has seen them will ` +
+          'reject writes from this cluster until its recorded token is reset',
         effects,
       );
       return false;

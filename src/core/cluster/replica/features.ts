@@ -13,6 +13,7 @@ import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from './consensus.ts';
+import { shellOperand } from '../../../model/printed-text.ts';
 
 /** Nodes that a refusal names. */
 const NAMED_MAX = 5;
@@ -101,7 +102,10 @@ export class Features {
   problemOf(member: MemberId): string | undefined {
     if (!this.isKeptOut(member)) return undefined;
     const since = this.#sinceOf(this.needed);
-    return `node ${nodeIdOf(member)} runs a version of funknode that cannot read the log of this cluster, so it takes no part in it: install version ${since} or newer there`;
+    return (
+      `node ${nodeIdOf(member)} runs a version of funknode that cannot read this cluster's log, ` +
+      `so it cannot participate: install version ${since} or newer on that node`
+    );
   }
 
   /** Entries for a voter that was replaced by an older version: to Raft they are lost on the way. */
@@ -154,6 +158,22 @@ export class Features {
       if (peer.isAlive && this.#isOurs(peer) && peer.reads < needed) this.#report(peer.member, effects);
   }
 
+  /**
+   * On the leader: records which features the whole Raft group reads. Gossip forgets a voter that is down when the others restart, and that voter must not
+   * hold back a feature that it can read.
+   */
+  updateRecord(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { peers, ownMember } = this.#context;
+    const { replica, records } = ownMember;
+    const { voters, learners } = replica.configuration;
+    const recorded = records.read('all-read');
+    if (voters.length === 1 && recorded === 0) return;
+    const lowest = Math.min(
+      ...[...voters, ...learners].map((member) => peers.peer(nodeIdOf(member))?.reads ?? recorded),
+    );
+    if (lowest !== recorded) records.write('all-read', lowest, now, effects);
+  }
+
   /** Empty while this node does not know the state of its cluster. */
   states(): FeatureState[] {
     const { state } = this.#context.ownMember.replica;
@@ -184,8 +204,8 @@ export class Features {
       if (this.#isOurs(peer) && peer.reads < number) found.set(peer.node, peer.isAlive ? 'alive' : 'down');
     for (const member of [...configuration.voters, ...configuration.votersOutgoing, ...configuration.learners]) {
       const peer = peers.peer(nodeIdOf(member));
-      if (peer === undefined) found.set(nodeIdOf(member), 'unknown');
-      else if (peer.reads < number) found.set(peer.node, peer.isAlive ? 'alive' : 'down');
+      if (peer === undefined && ownMember.records.read('all-read') < number) found.set(nodeIdOf(member), 'unknown');
+      else if (peer !== undefined && peer.reads < number) found.set(peer.node, peer.isAlive ? 'alive' : 'down');
     }
     return [...found].map(([node, condition]) => ({ node, condition }));
   }
@@ -209,11 +229,13 @@ export class Features {
 function refusalText({ since }: Feature, laggards: readonly Laggard[]): string {
   const named = laggards.slice(0, NAMED_MAX).map(({ node, condition }) => `${node} ${CURES[condition](node)}`);
   const more = laggards.length > NAMED_MAX ? [`and ${laggards.length - NAMED_MAX} more (funkctl status)`] : [];
-  return `every node of the cluster must run version ${since} or newer for this: ${[...named, ...more].join('; ')}`;
+  return `this operation requires version ${since} or newer on every node: ${[...named, ...more].join('; ')}`;
 }
 
 const CURES: Readonly<Record<Laggard['condition'], (node: NodeId) => string>> = {
-  alive: () => 'runs an older one: upgrade it',
-  down: (node) => `ran an older one and is down: upgrade it, or remove it with "funkctl node rm ${node}"`,
-  unknown: (node) => `is not known to gossip: start it, or remove it with "funkctl node rm ${node}"`,
+  alive: () => 'runs an older version: upgrade it',
+  down: (node) =>
+    `ran an older version and is down: upgrade it, or remove it with "funkctl node rm ${shellOperand(node)}"`,
+  unknown: (node) =>
+    `is not a known gossip member: start it, or remove it with "funkctl node rm ${shellOperand(node)}"`,
 };

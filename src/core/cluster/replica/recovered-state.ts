@@ -6,17 +6,14 @@ import { DecodeError } from '../../../base/errors.ts';
 import type { AgreedCopy } from '../../../model/backup.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../model/ids.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
+import type { Revision } from '../../../model/kv.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../../model/log.ts';
 import { MapState } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeShardCommand } from '../../../wire/sharding/map-entry.ts';
+import { recordMembers } from './number-records.ts';
 import { type CreationRecord, replacedMember, ReplicatedState } from './replicated-state.ts';
-
-/**
- * Added to the index and to the revision of the keys of a forced state: tokens and revisions that a lost leader gave out later stay lower (R-4 e,
- * I-29).
- */
-export const FORCED_INDEX_GAP = 1_000_000;
+import { firstTimeAbove, floorsAt } from './token-floor.ts';
 
 export interface RecoveredState {
   readonly last: LogId;
@@ -33,18 +30,30 @@ export interface ForcedState extends RecoveredState {
   readonly base: LogId;
   /** For a snapshot at `base`. It excludes all former members: their nodes can only come back as new members. */
   readonly image: Uint8Array;
+  /** The revision of the store in the image. */
+  readonly revision: Revision;
+  /** The earliest time of a floor that is above the counters of the old state. */
+  readonly floorNeededMs: number;
 }
 
 export function recoveredState(log: RecoveredLog): RecoveredState {
   return readings(log, replay(log));
 }
 
-/** `replaced`: the cluster that the new one replaces; undefined when the old one may go on (a restored copy). */
-export function forcedState(log: RecoveredLog, replaced?: ClusterId): ForcedState {
+/**
+ * `replaced`: the cluster that the new one replaces; undefined when the old one may go on (a restored copy). `floorMs`: the time whose floors the
+ * counters start from (raft.md I-29). Without one, the state is only a placeholder: its index is below that of any state with a floor.
+ */
+export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: number): ForcedState {
   const { state, map } = replay(log);
   const found = readings(log, { state, map });
   const { voters, votersOutgoing, learners } = found.configuration;
-  const base = { term: (log.hardState.term + 1) as Term, index: (found.last.index + FORCED_INDEX_GAP) as LogIndex };
+  const floors = floorsAt(floorMs ?? 0);
+  const floorNeededMs = firstTimeAbove(found.last.index, state.kv.revision);
+  const base = {
+    term: Math.max(floors.term, log.hardState.term + 1) as Term,
+    index: Math.max(floors.index, found.last.index + (floorMs === undefined ? 1 : 2)) as LogIndex,
+  };
   let index = found.last.index;
   const marker = replaced === undefined ? [] : [replacedMember(replaced)];
   for (const member of new Set<MemberId>([...voters, ...votersOutgoing, ...learners, ...marker])) {
@@ -52,8 +61,13 @@ export function forcedState(log: RecoveredLog, replaced?: ClusterId): ForcedStat
     const data = encodeCommand({ kind: 'exclude', member });
     state.apply({ index, term: base.term, kind: 'command', data });
   }
-  state.kv.jump(FORCED_INDEX_GAP);
-  return { ...found, base, image: state.image(map.image()) };
+  // The new cluster keeps the declared minimum of voters, but has not shrunk.
+  for (const member of recordMembers('shrunk-from').filter((one) => state.isExcluded(one))) {
+    index = (index + 1) as LogIndex;
+    state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });
+  }
+  state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
+  return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }
 
 /** The state in the log of a stopped node, uncertain entries included; undefined when the node never belonged to a cluster. */

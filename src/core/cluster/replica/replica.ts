@@ -32,7 +32,7 @@ const LEADER_SILENT_MS = 1_000;
 /** Messages between nodes that {@link Replica.onPeerMessage} takes. */
 export type ReplicaMessage = Exclude<
   PeerMessage,
-  { kind: 'lease' | 'handOver' | 'handOverAck' | 'kvRequests' | 'kvAnswers' | 'request' | 'response' }
+  { kind: 'lease' | 'handOver' | 'handOverAck' | `kv${string}` | 'request' | 'response' }
 >;
 
 /** The leader and its term as this node knows them, from Raft or from the voter it follows. */
@@ -409,7 +409,7 @@ export class Replica {
 
   /** False when the entry cannot be read: then this node stops, and applies nothing more. */
   #applyOne(entry: Entry, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const applied = applyEntry(this.state, entry);
+    const applied = applyEntry(this.state, entry, this.#context.ownMember.kv.wantedResults(entry));
     if (typeof applied === 'string') {
       this.stopReason = applied;
       return false;

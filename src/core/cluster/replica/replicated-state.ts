@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
-import { Kv, readKv, type RestoredKv } from '../../kv/kv.ts';
+import { Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
 import type { KvReply } from '../../../model/kv.ts';
@@ -20,6 +20,7 @@ import type { Command } from '../../../wire/command/command.ts';
 import { decodeCommand, readFeature, readTiming, writeFeature, writeTiming } from '../../../wire/command/command.ts';
 import { decodeKvBatch } from '../../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../../wire/raft/entry.ts';
+import { isNumberRecord } from './number-records.ts';
 import { pausesAfter, readPauses, writePauses } from './pause-records.ts';
 
 /** Without sections. A state that needs none has this form, so that its digest is the same in older versions. */
@@ -124,7 +125,8 @@ export class ReplicatedState {
 
   /** Some member was taken out. */
   get hasExclusions(): boolean {
-    return this.#excluded.size > 0;
+    for (const member of this.#excluded) if (!isNumberRecord(member)) return true;
+    return false;
   }
 
   /** It was taken out, and has no part in the group any more: one that cannot be spared keeps its vote. */
@@ -144,9 +146,9 @@ export class ReplicatedState {
   }
 
   /** Applies the next entry. State and applied index change together, or neither does. */
-  apply(entry: Entry): Applied {
+  apply(entry: Entry, wanted: WantedResults = 'none'): Applied {
     assert(entry.index === this.#appliedIndex + 1, 'entries are applied in order, without gaps');
-    const result = this.#effectOf(entry);
+    const result = this.#effectOf(entry, wanted);
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
     return result;
@@ -237,17 +239,17 @@ export class ReplicatedState {
     return shardImage;
   }
 
-  #effectOf(entry: Entry): Applied {
+  #effectOf(entry: Entry, wanted: WantedResults): Applied {
     if (entry.kind === 'noop') return { kind: 'nothing' };
     if (entry.kind === 'config') {
       this.#configuration = decodeConfiguration(entry.data);
       this.#configurationIndex = entry.index;
       return { kind: 'configured' };
     }
-    return this.#effectOfCommand(entry, decodeCommand(entry.data));
+    return this.#effectOfCommand(entry, decodeCommand(entry.data), wanted);
   }
 
-  #effectOfCommand(entry: Entry, command: Command): Applied {
+  #effectOfCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
     // The first key changes the form of the image.
     if (command.kind !== 'kv' || this.kv.isUntouched) this.#baseDigest = undefined;
     switch (command.kind) {
@@ -259,7 +261,7 @@ export class ReplicatedState {
         return { kind: 'shard', bytes: command.bytes };
       case 'kv': {
         const batch = decodeKvBatch(command.bytes);
-        return { kind: 'kv', replies: this.kv.apply(entry.index, entry.term, batch) };
+        return { kind: 'kv', replies: this.kv.apply(entry.index, entry.term, batch, wanted) };
       }
       case 'exclude':
         this.#excluded.delete(command.member);

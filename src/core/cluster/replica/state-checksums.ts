@@ -158,14 +158,16 @@ export class ChecksumExchange {
     const verdict = this.#digests.judge(index, this.#replica.configuration.voters);
     if (verdict?.kind === 'undecided') {
       warn(
-        `the replicated state of the voters differs after entry ${index}, and no majority agrees: at least one of them has a fault of memory, disk or software`,
+        `the voters' replicated state differs after entry ${index}, and no majority ` +
+          'agrees: at least one voter has a memory, disk or software fault',
         effects,
       );
     } else if (verdict !== undefined) {
       const { members, digest } = verdict;
       const names = members.join(', ');
       warn(
-        `the replicated state of ${names} differs from that of the majority after entry ${index}: it stops`,
+        `the replicated state of ${names} differs from the majority's ` +
+          `after entry ${index}: each affected node will stop`,
         effects,
       );
       for (const member of members)
@@ -177,5 +179,8 @@ export class ChecksumExchange {
 }
 
 function stopReason(index: LogIndex): string {
-  return `the state after entry ${index} differs from that of the majority of the voters, by a fault of memory, disk or software on this node: set its data aside with "funknode recover rejoin" and start it again`;
+  return (
+    `the state after entry ${index} differs from that of the majority of voters, because of a memory, disk ` +
+    'or software fault on this node: set its data aside with "funknode recover rejoin" and restart it'
+  );
 }

@@ -3,12 +3,13 @@ import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../../model/log.ts';
 import { NewerVersionError } from '../../../wire/command/command.ts';
+import type { WantedResults } from '../../kv/kv.ts';
 import type { ReplicatedState, Applied } from './replicated-state.ts';
 
 /** Applies the next entry. Returns the reason to stop when it cannot be read; then nothing has changed. */
-export function applyEntry(state: ReplicatedState, entry: Entry): Applied | string {
+export function applyEntry(state: ReplicatedState, entry: Entry, wanted?: WantedResults): Applied | string {
   try {
-    return state.apply(entry);
+    return state.apply(entry, wanted);
   } catch (error) {
     // The checksum of the entry is right: a newer version wrote it.
     if (!(error instanceof DecodeError)) throw error;
@@ -17,7 +18,7 @@ export function applyEntry(state: ReplicatedState, entry: Entry): Applied | stri
 }
 
 export function unreadableEntry(index: LogIndex, problem: DecodeError): string {
-  return `entry ${index} of the log cannot be read by this version of funknode (${problem.message}): ${cure(problem)}`;
+  return `log entry ${index} cannot be read by this version of funknode (${problem.message}): ${cure(problem)}`;
 }
 
 export function unreadableSnapshot({ lastLog }: SnapshotMeta, problem: DecodeError): string {

@@ -171,6 +171,7 @@ export class ShardStateTransfer {
     version: LogIndex,
   ): void {
     const { shards, epoch, from, isResumed } = started;
+    if ((isResumed ? this.#own : this.#incoming).size === 0) return;
     for (const [i, shard] of shards.entries()) {
       const bytes = isResumed ? this.#takeOwn(shard, epoch) : this.#takeIncoming(shard, version, from[i]);
       if (bytes === undefined || !this.#context.config.hasAcquireHook) continue;

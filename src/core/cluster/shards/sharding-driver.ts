@@ -198,7 +198,9 @@ export class ShardingDriver {
     const timing = creation?.timing ?? replica.timing;
     // Two clusters of different names with the same prefix in etcd would take the shards from each other.
     if (!replica.hasVoters && creation !== undefined && creation.clusterName !== config.clusterName) {
-      const reason = `the log below --etcd-prefix belongs to the cluster "${creation.clusterName}", and this node to "${config.clusterName}": set another --etcd-prefix or --cluster-name`;
+      const reason =
+        `the log under --etcd-prefix belongs to cluster "${creation.clusterName}", but this node belongs ` +
+        `to "${config.clusterName}": use a different --etcd-prefix or --cluster-name`;
       effects.push({ kind: 'stop', reason, exitCode: 78 });
     }
     if (timing === undefined || timing === this.#timing) return;
@@ -209,7 +211,8 @@ export class ShardingDriver {
     this.step({ kind: 'timing', ...timing }, now, effects);
     replica.step({ kind: 'timing', timing }, now, effects);
     warn(
-      `this node uses the times that its cluster was created with, ${describeTiming(timing)}, and not those of its options: ${describeTiming(own)}`,
+      'this node uses the timing that its cluster was created with ' +
+        `(${describeTiming(timing)}), not the timing in its options (${describeTiming(own)})`,
       effects,
     );
   }
@@ -365,7 +368,7 @@ export class ShardingDriver {
         return;
       case 'refused':
         if (event.reason === 'idInUse') {
-          warn('another process of this node id holds shards: waiting until its lease has run out', effects);
+          warn('another process with this node id holds shards: waiting for its lease to expire', effects);
         }
         return;
       case 'drained':
@@ -376,15 +379,17 @@ export class ShardingDriver {
         const seconds = Math.ceil(forMs / 1_000);
         this.#context.shardHolds.onHeld(node, { deaths, until: now + forMs }, now);
         warn(
-          `node ${node} was lost ${deaths} times in five minutes, dead or too slow for its lease: it is given no shards for ${seconds} s`,
+          `node ${node} failed ${deaths} times in five minutes (it was down, or too slow to ` +
+            `renew its lease): it will not be assigned shards for ${seconds} s`,
           effects,
         );
         return;
       }
       case 'clocksApart': {
         const apart =
-          "the leader's clock and this node's do not run alike (--clock-drift): no shard is served here until they do";
-        const text = event.isApart ? apart : "the leader's clock and this node's run alike again";
+          "this node's clock and the leader's run at different rates " +
+          '(--clock-drift): this node serves no shards until the rates match';
+        const text = event.isApart ? apart : "this node's clock and the leader's run at the same rate again";
         warn(text, effects);
         return;
       }
@@ -438,9 +443,12 @@ export class ShardingDriver {
 }
 
 function sparedText(spared: FailingApplications | undefined): string {
-  if (spared === undefined) return 'the applications work again: shards follow their health';
+  if (spared === undefined) return 'the applications have recovered: shard placement follows their health checks again';
   const { failing, of } = spared;
-  return `the applications of ${failing} of ${of} nodes fail at the same time: their shards stay where they are until most work again; look for what they have in common`;
+  return (
+    `the applications on ${failing} of ${of} nodes are failing at the same time: ` +
+    'their shards stay in place until most of them recover; look for a common cause'
+  );
 }
 
 function isSameTraits(a: NodeTraits | undefined, b: NodeTraits): boolean {

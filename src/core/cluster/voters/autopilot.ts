@@ -1,6 +1,6 @@
 /**
- * Changes the members of the Raft group while this node leads: what {@link nextChange} decides, what operators request, and the removal of nodes
- * that stop. One change at a time (raft.md 9.2 rule 2).
+ * Changes the members of the Raft group while this node leads: what {@link nextChange} decides, what operators request, and what
+ * {@link planStops} decides for voters that stop. One change at a time (raft.md 9.2 rule 2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
@@ -11,18 +11,15 @@ import { encodeCommand } from '../../../wire/command/command.ts';
 import type { ClusterContext } from '../context.ts';
 import { notify, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
-import { type AutopilotInput, nextChange, successor } from './autopilot-plan.ts';
+import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
+import { planStops, type StoppingVoter } from './stop-plan.ts';
+import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
 const EVALUATE_MS = 250;
 /** For so long after its creation a cluster grows without the usual waits. */
 const NEW_CLUSTER_MS = 60_000;
-/** Operators and nodes that stop get a reply after this at the latest. */
+/** Operators get a reply after this at the latest. */
 const REQUEST_MS = 10_000;
-/**
- * A node that gave up its vote gets none again for so long: by then gossip says that it leaves. Not longer, for a node that was restarted
- * meanwhile may be the only one that can lead.
- */
-const PARKED_MS = 2_500;
 const REQUESTS_MAX = 256;
 /** A voter that lacks more entries could not form a quorum at once. */
 const LAG_MAX = 1_000;
@@ -31,8 +28,7 @@ const HEAR_OTHERS_MS = 350;
 
 type Wait =
   | { readonly kind: 'add'; readonly node: NodeId; readonly deadline: MonotonicMs; readonly done: Done }
-  | { readonly kind: 'remove'; readonly member: MemberId; readonly deadline: MonotonicMs; readonly done: Done }
-  | { readonly kind: 'retire'; readonly member: MemberId; readonly deadline: MonotonicMs; readonly done: Done };
+  | { readonly kind: 'remove'; readonly member: MemberId; readonly deadline: MonotonicMs; readonly done: Done };
 
 /** Called exactly once with the outcome. */
 export type Done = (outcome: ClusterOutcome, now: MonotonicMs, effects: ClusterEffect[]) => void;
@@ -42,7 +38,7 @@ export class Autopilot {
   readonly #caughtUp: Set<MemberId> = new Set();
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
-  readonly #parkedUntil: Map<MemberId, MonotonicMs> = new Map();
+  readonly #stops: StopRequests = new StopRequests();
   #waits: Wait[] = [];
   #changing: RequestId | undefined;
   /** Outcomes that hold if this node still leads: each waits for a read index. */
@@ -90,8 +86,9 @@ export class Autopilot {
     this.#changing = undefined;
     this.#evenSince = undefined;
     this.#stoppingSince = undefined;
+    this.#stops.dropResponses();
     this.#nextAt = isLeader ? now : Number.POSITIVE_INFINITY;
-    if (!isLeader) this.#refuseAll('OUTCOME_UNKNOWN', 'leadership was lost before the request had ended', now, effects);
+    if (!isLeader) this.#refuseAll('OUTCOME_UNKNOWN', 'leadership was lost before the request completed', now, effects);
   }
 
   addNode(node: NodeId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -107,11 +104,11 @@ export class Autopilot {
     const isVoter = replica.configuration.voters.some((voter) => nodeIdOf(voter) === node && peer?.member === voter);
     // A voter whose removal was requested and is not done yet is kept by this request.
     if (isVoter && !(peer !== undefined && replica.state.isExcluded(peer.member))) {
-      this.#confirm(refusal('ALREADY_MEMBER', `node ${node} is a voter already`), done, now, effects);
+      this.#confirm(refusal('ALREADY_MEMBER', `node ${node} is already a voter`), done, now, effects);
       return;
     }
     if (peer === undefined || !peer.isAlive) {
-      done(refusal('UNKNOWN_NODE', 'gossip knows no living node of that id in this cluster'), now, effects);
+      done(refusal('UNKNOWN_NODE', 'this cluster has no live gossip member with that id'), now, effects);
       return;
     }
     if (peer.kind !== 'voter') {
@@ -134,7 +131,7 @@ export class Autopilot {
     const member = configured ?? this.#context.peers.peer(node)?.member;
     const isGone = member !== undefined && configured === undefined && replica.state.isExcluded(member);
     if (member === undefined || isGone) {
-      const why = isGone ? 'it is removed already' : 'neither gossip nor the Raft group knows a node of that id';
+      const why = isGone ? 'it has already been removed' : 'no gossip member or Raft member has that id';
       done(refusal('UNKNOWN_NODE', why), now, effects);
       return;
     }
@@ -142,16 +139,19 @@ export class Autopilot {
       done(refusal('REFUSED', 'it is the leader: make it step down first, then remove it'), now, effects);
       return;
     }
+    this.#context.ownMember.size.refreshRecords(now, effects);
     replica.propose([encodeCommand({ kind: 'exclude', member })], now, effects);
     this.#wait({ kind: 'remove', member, deadline: now + REQUEST_MS, done }, now, effects);
   }
 
-  /** A member stops: it loses its vote, and keeps its data for its return. */
-  retire(member: MemberId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#parkedUntil.set(member, now + PARKED_MS);
-    // It repeats its request until it is answered: only the newest gets the reply.
-    this.#waits = this.#waits.filter((wait) => wait.kind !== 'retire' || wait.member !== member);
-    this.#wait({ kind: 'retire', member, deadline: now + REQUEST_MS, done }, now, effects);
+  /** A member of the group is stopping, and waits to hear what becomes of its vote. */
+  onStopRequest(
+    member: MemberId,
+    request: { readonly hasSuccessor: boolean; readonly respond: RespondToStop },
+    now: MonotonicMs,
+  ): void {
+    this.#stops.add(member, request, now);
+    this.#nextAt = now;
   }
 
   /**
@@ -161,7 +161,7 @@ export class Autopilot {
   handOverToStop(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#stoppingSince ??= now;
     this.#nextAt = now;
-    if (now - this.#stoppingSince < HEAR_OTHERS_MS) return;
+    if (now < this.#stoppingSince + HEAR_OTHERS_MS) return;
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const requestId = this.#context.nextRequestId();
@@ -172,7 +172,7 @@ export class Autopilot {
     const { voters } = replica.configuration;
     const input = this.#input(now);
     const able = voters.filter(
-      (voter) => voter !== self && !input.retiring.has(voter) && input.absentForMs(voter) === 0,
+      (voter) => voter !== self && !input.retiring.has(voter) && input.presence(voter) === 'running',
     );
     const avoid = peers.unfit();
     const fit = able.filter((voter) => !avoid.includes(voter));
@@ -181,36 +181,43 @@ export class Autopilot {
       replica.step({ kind: 'transferLeader', requestId, target }, now, effects);
       return;
     }
-    const next = voters.length === 1 ? successor(input) : undefined;
+    const next = voters.length === 1 && input.isAutoJoin ? successor(input) : undefined;
     if (next !== undefined) this.#change({ kind: 'promote', member: next }, now, effects);
+  }
+
+  /** From when {@link handOverToStop} hands over; undefined before its first call. */
+  get handOverAt(): MonotonicMs | undefined {
+    return this.#stoppingSince === undefined ? undefined : this.#stoppingSince + HEAR_OTHERS_MS;
   }
 
   /** There is no other node that could lead. */
   isLast(now: MonotonicMs): boolean {
     const { replica, self } = this.#context.ownMember;
-    if (replica.configuration.voters.some((voter) => voter !== self)) return false;
-    const { candidates, retiring } = this.#input(now);
-    // A node that gave up its vote and is not leaving gossip was restarted: it can lead as soon as it may have a vote again.
-    const isGoing = (member: MemberId): boolean => retiring.has(member) && !this.#isBack(member);
-    return !candidates.some(({ member }) => member !== self && !isGoing(member));
+    const { voters } = replica.configuration;
+    const { candidates, presence, isAutoJoin } = this.#input(now);
+    const others = voters.filter((voter) => voter !== self);
+    if (others.some((voter) => !this.#stops.isWaiting(voter) && presence(voter) !== 'stopped')) return false;
+    // A spare node can take the vote of the only voter, or of one that is still waiting to stop.
+    if (!isAutoJoin || (others.length > 0 && this.#stoppingVoters(now).length === 0)) return true;
+    return !candidates.some(({ member }) => !voters.includes(member) && !this.#stops.isWaiting(member));
   }
 
   /** Why the Raft group is not at rest; undefined when every voter is alive and no change is due. */
   unsettled(now: MonotonicMs): string | undefined {
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
-    if (!this.#hasLeaderLease(now)) return 'this node could not confirm that it still leads';
+    if (!this.#hasLeaderLease(now)) return 'this node could not confirm that it is still the leader';
     const { voters, votersOutgoing } = replica.configuration;
     for (const voter of [...voters, ...votersOutgoing]) {
       if (voter === self) continue;
       const peer = peers.peer(nodeIdOf(voter));
       if (peer === undefined || peer.member !== voter || !peer.isAlive) return `voter ${nodeIdOf(voter)} is not alive`;
-      if (peers.isLeaving(peer.node)) return `voter ${nodeIdOf(voter)} is stopping`;
+      if (peers.isLeaving(peer.node) || this.#stops.isWaiting(voter)) return `voter ${nodeIdOf(voter)} is stopping`;
       const lag = replica.raft?.stats.lag[nodeIdOf(voter)] ?? 0;
-      if (lag > LAG_MAX) return `voter ${nodeIdOf(voter)} lacks ${lag} entries of the log`;
+      if (lag > LAG_MAX) return `voter ${nodeIdOf(voter)} is ${lag} log entries behind`;
     }
     const isChanging = this.#changing !== undefined || this.#waits.length > 0 || votersOutgoing.length > 0;
-    if (isChanging || this.#nextChange(now) !== undefined) return 'the voters are changing';
+    if (isChanging || this.#nextChange(now) !== undefined) return 'a change of voters is in progress';
     return undefined;
   }
 
@@ -220,7 +227,7 @@ export class Autopilot {
     if (confirming !== undefined) {
       this.#confirming.delete(requestId);
       const isConfirmed = outcome.kind === 'readReady';
-      const other = refusal('OUTCOME_UNKNOWN', 'this node could not confirm that it still leads');
+      const other = refusal('OUTCOME_UNKNOWN', 'this node could not confirm that it is still the leader');
       confirming.done(isConfirmed ? confirming.outcome : other, now, effects);
       return true;
     }
@@ -248,8 +255,33 @@ export class Autopilot {
     this.#awaitsReadiness = !isReady;
     // The last disk space is for what cannot wait: shards whose owner is dead.
     if (!isReady || this.#changing !== undefined || replica.isShortOfDiskSpace) return;
-    const change = this.#nextChange(now);
+    if (!replica.hasVoters) return;
+    const change = this.#decideStops(now, effects) ?? this.#nextChange(now);
     if (change !== undefined) this.#change(change, now, effects);
+    else if (this.#stoppingVoters(now).length === 0) this.#updateRecords(now, effects);
+  }
+
+  #updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica, records, size, features } = this.#context.ownMember;
+    if (records.isWriting || replica.yieldsTo !== undefined) return;
+    size.updateRecords(now, effects);
+    features.updateRecord(now, effects);
+  }
+
+  /** Lets stopping voters go with their votes, or returns the change that must come first. */
+  #decideStops(now: MonotonicMs, effects: ClusterEffect[]): MembershipChange | undefined {
+    const stopping = this.#stoppingVoters(now);
+    if (stopping.length === 0) return undefined;
+    const plan = planStops(this.#input(now), stopping);
+    if (plan.kind === 'keepVotes') for (const { member } of stopping) this.#stops.respond(member, 'voteKept', effects);
+    if (plan.kind !== 'change') return undefined;
+    if (plan.shrinks) this.#context.ownMember.size.recordShrink(now, effects);
+    return plan.change;
+  }
+
+  #stoppingVoters(now: MonotonicMs): StoppingVoter[] {
+    const { voters } = this.#context.ownMember.replica.configuration;
+    return this.#stops.waiting(now).filter(({ member }) => voters.includes(member));
   }
 
   #nextChange(now: MonotonicMs): MembershipChange | undefined {
@@ -262,15 +294,9 @@ export class Autopilot {
     this.#context.ownMember.replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
   }
 
-  /** It was removed at its own request, does not repeat that, and no operator removed it. */
-  #isBack(member: MemberId): boolean {
-    const isAsking = this.#waits.some((wait) => wait.kind === 'retire' && wait.member === member);
-    return this.#parkedUntil.has(member) && !isAsking && !this.#context.ownMember.replica.state.isExcluded(member);
-  }
-
   #wait(wait: Wait, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#waits.length >= REQUESTS_MAX) {
-      wait.done(refusal('REFUSED', 'too many membership requests at once'), now, effects);
+      wait.done(refusal('REFUSED', 'too many concurrent membership requests'), now, effects);
       return;
     }
     this.#waits.push(wait);
@@ -283,18 +309,20 @@ export class Autopilot {
     const { voters } = replica.configuration;
     const members = membersOf(replica.configuration);
     const isCommitted = this.#changing === undefined;
+    for (const { member } of isCommitted ? this.#stops.waiting(now) : [])
+      if (!members.includes(member)) this.#stops.respond(member, 'removed', effects);
     const left: Wait[] = [];
     for (const wait of this.#waits) {
       const isDone =
         wait.kind === 'add'
           ? voters.some((voter) => nodeIdOf(voter) === wait.node && !replica.state.isExcluded(voter))
-          : !members.includes(wait.member) && (wait.kind === 'retire' || replica.state.isExcluded(wait.member));
+          : !members.includes(wait.member) && replica.state.isExcluded(wait.member);
       if (isDone && isCommitted && wait.kind === 'add')
         this.#confirm({ kind: 'done', count: 1 }, wait.done, now, effects);
       else if (isDone && isCommitted) wait.done({ kind: 'done', count: 1 }, now, effects);
       else if (now >= wait.deadline)
         wait.done(
-          refusal('OUTCOME_UNKNOWN', 'the change was not finished in time, and may still happen'),
+          refusal('OUTCOME_UNKNOWN', 'the change did not complete in time, and may still take effect'),
           now,
           effects,
         );
@@ -337,20 +365,21 @@ export class Autopilot {
       if (alive.has(member)) this.#absentSince.delete(member);
       else if (!this.#absentSince.has(member)) this.#absentSince.set(member, now);
     }
-    for (const [member, until] of this.#parkedUntil) {
-      if (now >= until || !alive.has(member)) this.#parkedUntil.delete(member);
-    }
+    this.#stops.expire(alive, now);
   }
 
   #input(now: MonotonicMs): AutopilotInput {
     const { peers, ownMember, config } = this.#context;
     const { self, replica, features } = ownMember;
     const { clusterId } = replica;
-    // A leader that stops, and has heard which others stop as well, hands over to any of the rest.
-    const hasHeardOthers = this.#stoppingSince !== undefined && now - this.#stoppingSince >= HEAR_OTHERS_MS;
-    const retiring = new Set<MemberId>(hasHeardOthers ? [] : this.#parkedUntil.keys());
-    for (const wait of this.#waits) if (wait.kind === 'retire') retiring.add(wait.member);
-    for (const member of membersOf(replica.configuration)) if (replica.state.isExcluded(member)) retiring.add(member);
+    // A leader that stops, and has heard which others stop as well, may hand over to a node that has just been restarted.
+    const hasHeardOthers = this.#stoppingSince !== undefined && now >= this.#stoppingSince + HEAR_OTHERS_MS;
+    const { voters } = replica.configuration;
+    const stopping = this.#stops
+      .members()
+      .filter((member) => !hasHeardOthers || this.#stops.isWaiting(member) || voters.includes(member));
+    const excluded = new Set(membersOf(replica.configuration).filter((member) => replica.state.isExcluded(member)));
+    const retiring = new Set([...stopping, ...excluded]);
     if (this.#stoppingSince !== undefined) retiring.add(self);
     const isNewCluster = this.#context.wallMs(now) - (replica.state.creation?.createdMs ?? 0) < NEW_CLUSTER_MS;
     const founders = isNewCluster ? this.#context.clusterCreation.founders : [];
@@ -367,11 +396,16 @@ export class Autopilot {
       now,
       configuration: replica.configuration,
       votersWanted: Math.min(config.votersWanted, ownMember.pauses.votersKept(now) ?? config.votersWanted),
+      votersMin: ownMember.size.votersMin,
       isAutoJoin: config.isAutoJoin,
+      isPaused: ownMember.pauses.active(now).length > 0,
       candidates,
       isCaughtUp: (member) => this.#caughtUp.has(member),
       absentForMs: (member) => this.#absentFor(member, now),
+      hasLeft: (member) => peers.hasLeft(member) && !this.#hears(member),
+      presence: (member) => this.#presence(member),
       retiring,
+      excluded,
       wanted: new Set(this.#waits.flatMap((wait) => (wait.kind === 'add' ? [wait.node] : []))),
       isNewCluster,
       lastChangeAt: this.#lastChangeAt,
@@ -381,9 +415,20 @@ export class Autopilot {
 
   #absentFor(member: MemberId, now: MonotonicMs): number {
     const since = this.#absentSince.get(member);
-    if (since === undefined) return 0;
-    // A node that left gossip will not come back soon, as one that failed may.
-    return this.#context.peers.hasLeft(member) ? Number.POSITIVE_INFINITY : Math.max(1, now - since);
+    return since === undefined ? 0 : Math.max(1, now - since);
+  }
+
+  #presence(member: MemberId): Presence {
+    const { peers, ownMember, gracefulLeave } = this.#context;
+    if (member === ownMember.self) return gracefulLeave.phase === undefined ? 'running' : 'stopped';
+    const peer = peers.peer(member);
+    if (peer !== undefined && peers.isLeaving(peer.node)) return 'stopped';
+    if (!this.#hears(member)) return peer?.isAlive === true ? 'unknown' : 'stopped';
+    return this.#stops.members().includes(member) || peers.hasLeft(member) ? 'unknown' : 'running';
+  }
+
+  #hears(member: MemberId): boolean {
+    return this.#context.ownMember.replica.raft?.hears?.(member) === true;
   }
 }
 

@@ -1,7 +1,6 @@
 /** A node that drains or stops: carries out {@link LeaveSteps}, and answers requests for a drain. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { MemberId, RequestId } from '../../../model/ids.ts';
-import { nodeIdOf } from '../../../model/ids.ts';
+import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { ClusterContext } from '../context.ts';
 import { refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -9,8 +8,13 @@ import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 
 /** For so long the leader goes on sending entries to a member that it removed (raft.md 9.2), and some more for a slow disk. */
 const OWN_LOG_MS = 1_500;
-const VOTE_KEPT =
-  'this node stops and is still a voter, for its removal was not agreed on in time: until it is back or removed, a quorum needs more of the other voters';
+/** A stopping node waits this many election timeouts for a leader. */
+const LEADERLESS_ELECTIONS = 3;
+/** A new leader knows which nodes want shards after two of their lease renewals. */
+const RENEWALS_MS = 250;
+const NO_DECISION =
+  'the leader did not respond in time, so this node is stopping but remains a voter: ' +
+  'until it returns, the cluster tolerates one failure fewer';
 
 export class GracefulLeave {
   readonly #context: ClusterContext;
@@ -20,8 +24,16 @@ export class GracefulLeave {
   /** When the leader said that this member is removed from the group. */
   #removedAt: MonotonicMs | undefined;
   #isRetired = false;
-  /** The leader that was last asked to remove this member. */
+  /** The leader has let this node stop with its vote. */
+  #keepsVote = false;
+  /** This node was the only voter while it was stopping: a second voter is its successor. */
+  #wasOnlyVoter = false;
+  /** The leader that was last told of the stop. */
   #asked: MemberId | undefined;
+  #leaderlessSince: MonotonicMs | undefined;
+  #leadsSince: MonotonicMs | undefined;
+  /** A stopping leader, possibly this node, has found that no node can take shards. */
+  #isDrainFutile = false;
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -50,7 +62,7 @@ export class GracefulLeave {
     // Moving shards away takes as long as the application may need to release them (O-20).
     const { ackTimeoutMs } = this.#context.config.sharding;
     if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs);
-    else reply(requestId, refusal('REFUSED', 'the node is stopping already'), effects);
+    else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
   }
 
   drain(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -83,6 +95,16 @@ export class GracefulLeave {
     this.#settleRetirement(now, effects);
   }
 
+  /** The leader has decided that this node keeps its vote. */
+  onVoteKept(from: MemberId): void {
+    if (this.#steps !== undefined && from === this.#asked) this.#keepsVote = true;
+  }
+
+  /** The leader is stopping, and no node can take this node's shards. */
+  onEndDrain(): void {
+    if (this.#steps !== undefined) this.#isDrainFutile = true;
+  }
+
   /**
    * The leader commits the removal without this node, which waits until its own log has the entry as well. Without it the node, started alone
    * later, would wait for a quorum of former voters, or take itself for the only one.
@@ -92,7 +114,7 @@ export class GracefulLeave {
     const { replica, self } = this.#context.ownMember;
     if (replica.wouldReturnToGroup(self) && now - this.#removedAt < OWN_LOG_MS) return;
     this.#isRetired = true;
-    replica.fallSilent('this node has given up its vote', now, effects);
+    replica.fallSilent('this node is no longer a voter', now, effects);
   }
 
   /** A drain goes on after the node has changed its cluster. */
@@ -102,19 +124,26 @@ export class GracefulLeave {
 
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#answerDrains(effects);
+    const { shardingDriver, replica, self } = this.#context.ownMember;
+    this.#leadsSince = replica.isLeader ? (this.#leadsSince ?? now) : undefined;
     if (this.#steps === undefined) return;
     this.#settleRetirement(now, effects);
-    const { shardingDriver, replica } = this.#context.ownMember;
+    this.#endFutileDrains(this.#steps, now, effects);
+    const { voters, votersOutgoing } = replica.configuration;
+    this.#wasOnlyVoter ||= replica.isLeader && voters.length === 1 && votersOutgoing.length === 0;
     const keepsShards = this.#context.config.sharding.restartGraceMs > 0;
     const input = {
-      hasOthers: this.#hasOthers(),
+      hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: shardingDriver.sharding.ownedCount > 0 && !keepsShards,
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire: this.#mustRetire(now),
+      isHurried: this.#hasLocalVotersOnly(),
+      leaderlessUntil: this.#leaderlessUntil(now),
+      askAgainAt: this.#askAgainAt(now),
     };
     for (const step of this.#steps.evaluate(input, now)) {
-      if (step === 'release' && input.mustRetire) warn(VOTE_KEPT, effects);
+      if (step === 'release' && input.mustRetire && voters.includes(self)) warn(NO_DECISION, effects);
       this.#take(step, this.#steps, now, effects);
     }
   }
@@ -124,6 +153,19 @@ export class GracefulLeave {
     if (this.#steps === undefined || this.#steps.phase === 'gone') return;
     this.#steps.onLeftGossip();
     reply(this.#steps.requestId, { kind: 'done', count: 1 }, effects);
+  }
+
+  /** When all nodes stop at once, the others would wait for their drains, and leadership would pass from each of them to the next. */
+  #endFutileDrains({ requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { ownMember, peers, router } = this.#context;
+    const { sharding } = ownMember.shardingDriver;
+    if (this.#isDrainFutile || !sharding.hasNoCandidates || now < (this.#leadsSince ?? now) + RENEWALS_MS) return;
+    this.#isDrainFutile = true;
+    for (const { node } of sharding.activeMap()?.owners ?? []) {
+      const peer = peers.peer(node);
+      if (peer?.isAlive === true && peer.member !== ownMember.self)
+        router.send(peer.member, { kind: 'request', id: requestId, ask: 'endDrain' }, effects);
+    }
   }
 
   #take(step: LeaveStep, { requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -138,7 +180,10 @@ export class GracefulLeave {
       if (replica.isLeader) autopilot.handOverToStop(now, effects);
       else if (leader !== undefined) {
         this.#asked = leader;
-        router.send(leader, { kind: 'request', id: requestId, ask: 'retire' }, effects);
+        // Leaders before 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
+        const mayBeRemoved = this.#wasOnlyVoter || !replica.configuration.voters.includes(self);
+        const ask = mayBeRemoved && !this.#doubtsRemoval() ? 'retire' : 'stopping';
+        router.send(leader, { kind: 'request', id: requestId, ask }, effects);
       }
     } else if (step === 'release') {
       shardingDriver.step({ kind: 'stopping' }, now, effects);
@@ -147,19 +192,71 @@ export class GracefulLeave {
     else this.onLeftGossip(effects);
   }
 
+  /** This node still has to hand over leadership, or to hear from the leader what becomes of its place in the group. */
   #mustRetire(now: MonotonicMs): boolean {
-    const { replica, self, autopilot } = this.#context.ownMember;
+    const { peers, config, ownMember } = this.#context;
+    const { replica, self, autopilot } = ownMember;
     // Without voters there is only leadership to give up, so that the others need not wait until it expires.
     if (!replica.hasVoters) return replica.isLeader;
-    if (!this.#context.config.isAutoJoin || this.#isRetired) return false;
-    if (this.#removedAt !== undefined) return true;
+    if (this.#isRetired) return false;
+    if (this.#removedAt !== undefined) return !this.#keepsVote;
     if (!replica.isInGroup(self)) return false;
     if (replica.isLeader) return !autopilot.isLast(now);
-    const { voters, votersOutgoing, learners } = replica.configuration;
-    return [...voters, ...votersOutgoing, ...learners].some((member) => {
-      const peer = this.#context.peers.peer(nodeIdOf(member));
-      return member !== self && peer?.member === member && peer.isAlive;
-    });
+    if (!config.isAutoJoin || this.#keepsVote || this.#mustKeepVote()) return false;
+    const { voters } = replica.configuration;
+    const alive = voters.filter((voter) => peers.peer(voter)?.isAlive === true);
+    return alive.length > voters.length / 2 || replica.knownLeader(self, now).leader !== undefined;
+  }
+
+  /** The leader has nothing to decide: the cluster may not shrink, and no other node could take the vote. */
+  #mustKeepVote(): boolean {
+    const { replica, self, size } = this.#context.ownMember;
+    const { voters, votersOutgoing } = replica.configuration;
+    if (this.#wasOnlyVoter || !voters.includes(self) || votersOutgoing.length > 0) return false;
+    const hasSpare = this.#context.peers
+      .alive()
+      .some(({ kind, member }) => kind === 'voter' && !voters.includes(member));
+    return voters.length <= size.votersMin && !hasSpare;
+  }
+
+  /** A leader hands over as soon as it has heard the others, and a new leader is asked immediately. */
+  #askAgainAt(now: MonotonicMs): MonotonicMs | undefined {
+    const { replica, autopilot } = this.#context.ownMember;
+    if (replica.isLeader) return autopilot.handOverAt;
+    const leader = replica.raft?.leader;
+    if (leader === undefined) return undefined;
+    if (leader !== this.#asked) return now;
+    return this.#doubtsRemoval() ? this.#removedAt : undefined;
+  }
+
+  /** `retire` gets the response `done` also when the vote is kept, which only the response to `stopping` reveals. */
+  #doubtsRemoval(): boolean {
+    const { replica, self } = this.#context.ownMember;
+    return this.#removedAt !== undefined && replica.configuration.voters.includes(self);
+  }
+
+  #leaderlessUntil(now: MonotonicMs): MonotonicMs | undefined {
+    const { config, peers, ownMember } = this.#context;
+    const { replica, self } = ownMember;
+    const { leader } = replica.knownLeader(self, now);
+    // Gossip reports stops sooner than a silent leader is noticed.
+    const { voters } = replica.configuration;
+    const left = voters.filter((voter) => peers.isLeaving(nodeIdOf(voter)) || peers.hasLeft(voter)).map(nodeIdOf);
+    const hasLeader =
+      leader !== undefined && !left.includes(leader) && left.length <= Math.max(0, voters.length - 1) / 2;
+    // A removed member hears no more from its leader, and has its own limit.
+    const isLed = this.#removedAt !== undefined || hasLeader;
+    this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
+    const { electionMs } = replica.state.creation?.timing ?? config.raft;
+    return this.#leaderlessSince === undefined ? undefined : this.#leaderlessSince + LEADERLESS_ELECTIONS * electionMs;
+  }
+
+  /** Every node that may vote runs on this machine, where it can stand in for this one (raft.md 9.7). */
+  #hasLocalVotersOnly(): boolean {
+    const { config, peers, ownMember } = this.#context;
+    if (config.hasStandIns !== true || ownMember.size.votersMin > 1) return false;
+    const host = peers.peer(ownMember.self)?.raft.host;
+    return peers.alive().every(({ kind, raft }) => kind !== 'voter' || raft.host === host);
   }
 
   /** Other nodes of this cluster are alive that can own shards. */

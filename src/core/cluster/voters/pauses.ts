@@ -2,7 +2,7 @@
  * Pauses of voluntary moves, such as during a deployment or a repair. While one lasts, the leader takes no shard and no vote from a node that has it and
  * works. Shards of nodes that died, stop or were drained go to others all the same, and leadership of a leader that is ill.
  */
-import { utf8 } from '../../../base/bytes.ts';
+import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
 import {
@@ -116,20 +116,22 @@ export class Pauses {
     const { holder } = request;
     const size = utf8(holder).length;
     if (size === 0 || size > PAUSE_HOLDER_BYTES_MAX)
-      return `the holder's name must have 1 to ${PAUSE_HOLDER_BYTES_MAX} bytes`;
+      return `the holder's name must be 1 to ${PAUSE_HOLDER_BYTES_MAX} bytes long`;
     const active = this.active(now);
     if (request.kind === 'resume') {
       if (active.some((pause) => pause.holder === holder)) return undefined;
       const others = active.map((pause) => pause.holder).join(', ');
-      return `${holder} holds no pause${others === '' ? '' : `; these do: ${others}`}`;
+      return `${holder} holds no pause${others === '' ? '' : `; current holders: ${others}`}`;
     }
     const { reason, forMs } = request;
+    if ([holder, reason].some(startsWithByteOrderMark))
+      return 'the holder and the reason must not start with a byte order mark (U+FEFF)';
     const length = utf8(reason).length;
     if (length === 0 || length > PAUSE_REASON_BYTES_MAX)
-      return `a pause needs a reason of 1 to ${PAUSE_REASON_BYTES_MAX} bytes, for others who wonder`;
+      return `a pause requires a reason of 1 to ${PAUSE_REASON_BYTES_MAX} bytes, which is shown to other operators`;
     if (!Number.isInteger(forMs) || forMs < PAUSE_MS_MIN || forMs > PAUSE_MS_MAX)
-      return 'a pause lasts from one second to seven days';
+      return 'a pause must last between one second and seven days';
     const isFull = active.length >= PAUSES_MAX && !active.some((pause) => pause.holder === holder);
-    return isFull ? `there are ${PAUSES_MAX} pauses already` : undefined;
+    return isFull ? `there are already ${PAUSES_MAX} pauses` : undefined;
   }
 }

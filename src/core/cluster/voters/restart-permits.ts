@@ -12,7 +12,7 @@ import {
   PERMIT_LEASE_MS_MIN,
   type RestartPermit,
 } from '../../../model/restart-permit.ts';
-import { utf8 } from '../../../base/bytes.ts';
+import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { ClusterContext } from '../context.ts';
 import { notify, refusal } from '../effects.ts';
@@ -56,7 +56,7 @@ export class RestartPermits {
     const waits = this.#waits;
     this.#waits = [];
     for (const { done } of waits)
-      done(refusal('OUTCOME_UNKNOWN', 'leadership was lost before the request had ended'), now, effects);
+      done(refusal('OUTCOME_UNKNOWN', 'leadership was lost before the request completed'), now, effects);
   }
 
   take(
@@ -139,7 +139,7 @@ export class RestartPermits {
       const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
       return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${Math.ceil(leftMs / 1_000)} s more`;
     }
-    if (this.#waits.length >= WAITS_MAX) return 'too many requests at once';
+    if (this.#waits.length >= WAITS_MAX) return 'too many concurrent requests';
     // A holder may always extend its permit: its node may be down right now.
     return permit === undefined ? this.#unsettled(now) : undefined;
   }
@@ -172,7 +172,11 @@ export class RestartPermits {
       else if (outcome === 'lost')
         wait.done(refusal('REFUSED', `${permit?.holder ?? 'another request'} got the permit first`), now, effects);
       else if (now >= wait.deadline)
-        wait.done(refusal('OUTCOME_UNKNOWN', 'the request was not committed in time, and may still be'), now, effects);
+        wait.done(
+          refusal('OUTCOME_UNKNOWN', 'the request was not committed in time, and may still take effect'),
+          now,
+          effects,
+        );
       else left.push(wait);
     }
     this.#waits = left;
@@ -182,7 +186,10 @@ export class RestartPermits {
 function problemOf({ holder, leaseMs }: { readonly holder: string; readonly leaseMs: number }): string | undefined {
   const size = utf8(holder).length;
   if (size === 0 || size > PERMIT_HOLDER_BYTES_MAX)
-    return `the holder's name must have 1 to ${PERMIT_HOLDER_BYTES_MAX} bytes`;
+    return `the holder's name must be 1 to ${PERMIT_HOLDER_BYTES_MAX} bytes long`;
+  if (startsWithByteOrderMark(holder)) return "the holder's name must not start with a byte order mark (U+FEFF)";
   const isFit = Number.isInteger(leaseMs) && leaseMs >= PERMIT_LEASE_MS_MIN && leaseMs <= PERMIT_LEASE_MS_MAX;
-  return isFit ? undefined : `the lease must have ${PERMIT_LEASE_MS_MIN} to ${PERMIT_LEASE_MS_MAX} whole milliseconds`;
+  return isFit
+    ? undefined
+    : `the lease must be a whole number of milliseconds from ${PERMIT_LEASE_MS_MIN} to ${PERMIT_LEASE_MS_MAX}`;
 }

@@ -48,6 +48,8 @@ export interface Status {
   'loopDelayMs'?: (number | string);
   'nowMs'?: (number | string | Long);
   'isRemoved'?: (boolean);
+  'minVoters'?: (number);
+  'shrunkFrom'?: (number);
 }
 
 export interface Status__Output {
@@ -90,4 +92,6 @@ export interface Status__Output {
   'loopDelayMs': (number);
   'nowMs': (number);
   'isRemoved': (boolean);
+  'minVoters': (number);
+  'shrunkFrom': (number);
 }

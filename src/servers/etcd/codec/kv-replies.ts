@@ -12,6 +12,7 @@ export function writeKvReply(
   revision: Revision,
   result: KvResult,
 ): Uint8Array {
+  out.begin();
   if (result.kind === 'txn') writeOutcome(out, result, revisionsInside(result, revision));
   else writeResult(out, result);
   header.write(out, revision);

@@ -3,6 +3,7 @@
  * ten thousand have code of their own in `kv-requests.ts`, `kv-replies.ts` and `watch-replies.ts`.
  */
 import { DecodeError } from '../../../base/errors.ts';
+import { once } from '../../../base/once.ts';
 import { ENUMS, FIELDS, type Messages } from '../../../gen/etcd-messages.ts';
 import { FieldReader } from './field-reader.ts';
 import { MessageWriter } from './message-writer.ts';
@@ -35,15 +36,18 @@ export interface Field {
 
 type Values = Record<string, unknown>;
 
-const FIELDS_OF: ReadonlyMap<string, readonly Field[]> = new Map(
-  Object.entries(FIELDS).map(([name, lines]) => [name, lines.map(fieldOf)]),
+const loadFields: () => ReadonlyMap<string, readonly Field[]> = once(
+  () => new Map(Object.entries(FIELDS).map(([name, lines]) => [name, lines.map(fieldOf)])),
 );
 
 export function fieldsOf(name: MessageName): readonly Field[] {
-  return FIELDS_OF.get(name) as readonly Field[];
+  return loadFields().get(name) as readonly Field[];
 }
 
-/** Bytes in the result are copies. Throws {@link DecodeError}. */
+/**
+ * Bytes in the result are copies. Only transactions nest without bound, and those of clients are read by `kv-requests.ts`, which limits their depth.
+ * Throws {@link DecodeError}.
+ */
 export function decodeMessage<Name extends MessageName>(name: Name, bytes: Uint8Array): Messages[Name] {
   return read(fieldsOf(name), bytes) as unknown as Messages[Name];
 }
@@ -77,7 +81,7 @@ function fieldOf(line: string): Field {
     isList: marked.startsWith('*'),
     isInGroup: marked.startsWith('?'),
     values: ENUMS[type],
-    fields: () => FIELDS_OF.get(type) ?? [],
+    fields: () => loadFields().get(type) ?? [],
   };
 }
 
@@ -88,7 +92,7 @@ function read(fields: readonly Field[], bytes: Uint8Array): Values {
   while (reader.next()) {
     const field = fields.find(({ number }) => number === reader.field);
     if (field === undefined) reader.skip();
-    else if (field.isList) (message[field.name] as unknown[]).push(...readItems(reader, field));
+    else if (field.isList) for (const item of readItems(reader, field)) (message[field.name] as unknown[]).push(item);
     else {
       if (field.isInGroup) for (const other of fields) if (other.isInGroup) message[other.name] = undefined;
       message[field.name] = readValue(reader, field);

@@ -19,6 +19,11 @@ export class MessageWriter {
     return this.#bytes.length - this.#at;
   }
 
+  /** Discards what a failed encoding has left. The writer is shared, so those bytes would become part of another client's reply. */
+  begin(): void {
+    this.#at = this.#bytes.length;
+  }
+
   /** The message, in memory that nobody changes. The writer begins anew. */
   finish(): Uint8Array {
     const bytes = this.#bytes;

@@ -14,6 +14,7 @@ export interface WatchReply {
 
 /** An event as the field of WatchResponse: encoded once for all who watch it. */
 export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Uint8Array {
+  out.begin();
   const before = out.size;
   if (prev !== undefined) writeKeyValue(out, 3, prev);
   writeKeyValue(out, 2, kv);
@@ -24,6 +25,7 @@ export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Ui
 
 /** The field of WatchResponse that names the watch. */
 export function encodeWatchId(out: MessageWriter, watchId: number): Uint8Array {
+  out.begin();
   if (watchId !== 0) out.number(2, watchId);
   // A copy: it lasts as long as the watch, and would keep the memory that it shares with other messages.
   return new Uint8Array(out.finish());
@@ -37,6 +39,7 @@ export function encodeWatchReply(
   revision: Revision,
   events: readonly Uint8Array[],
 ): Uint8Array {
+  out.begin();
   for (let i = events.length - 1; i >= 0; i--) out.raw(events[i] as Uint8Array);
   if (isFragment) out.number(7, 1);
   header.write(out, revision);

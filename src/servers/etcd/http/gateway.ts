@@ -7,17 +7,18 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AccessControl, OPEN_ACCESS } from '../../../handle/access-control.ts';
 import { AUTHENTICATE, refusalOfPage } from '../../../handle/page-access.ts';
+import { callerOf } from '../../../handle/passed-caller.ts';
+import { contained } from '../../../model/contained-failures.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
-import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
-import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
-import type { GrpcMethods } from '../../grpc/grpc-call.ts';
+import type { GrpcMethod, GrpcMethods } from '../../grpc/grpc-call.ts';
 import { DEFAULT_LIMITS } from '../../grpc/limits.ts';
-import { type GrpcStatus, STATUS } from '../../grpc/status.ts';
-import { encodeMessage } from '../codec/message-codec.ts';
-import { EtcdError, statusOf } from '../etcd-error.ts';
-import { HttpCall } from './http-call.ts';
+import { type GrpcStatus, INTERNAL_ERROR, STATUS } from '../../grpc/status.ts';
+import { endWithError } from '../etcd-error.ts';
+import { isOpenToAnybody } from '../guarded-methods.ts';
+import { AccessError } from '../guarded-store.ts';
+import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { sendError } from './http-errors.ts';
-import { messageOfJson } from './json-codec.ts';
+import { parseBody, TOO_LARGE_TEXT } from './request-body.ts';
 import { ROUTES } from './routes.ts';
 
 export interface Page {
@@ -26,14 +27,12 @@ export interface Page {
   readonly body: string;
 }
 
-export interface GatewayOptions {
+export interface GatewayOptions extends HttpCallOptions {
   readonly methods: GrpcMethods;
   /** Of `GET`, by path. */
   readonly pages: ReadonlyMap<string, () => Promise<Page>>;
   /** Everybody may see all pages unless given. The methods check for themselves. */
   readonly access?: AccessControl;
-  /** Of a secured node. */
-  readonly identity?: TlsIdentity | undefined;
 }
 
 /** As in etcd. */
@@ -46,14 +45,17 @@ const HEADER_BYTES_MAX = 8_192;
 /** Base64 makes a request a third longer. */
 const BODY_BYTES_MAX: number = 2 * DEFAULT_LIMITS.requestBytes;
 
+/** For the methods that need no credentials: parsing a large body would let anybody stall the node. */
+const OPEN_BODY_BYTES_MAX = 65_536;
+
 const TEXT = 'text/plain; charset=utf-8';
 const NOT_FOUND: Page = { status: 404, contentType: TEXT, body: '404 page not found\n' };
 const NO_METHOD: Page = { status: 404, contentType: TEXT, body: 'Not Found\n' };
 const NOT_ALLOWED: Page = { status: 405, contentType: TEXT, body: 'Method Not Allowed\n' };
-const TOO_LARGE: GrpcStatus = { code: STATUS.invalidArgument, message: 'etcdserver: request is too large' };
+const TOO_LARGE: GrpcStatus = { code: STATUS.invalidArgument, message: TOO_LARGE_TEXT };
 const FROM_A_PAGE: GrpcStatus = {
   code: STATUS.permissionDenied,
-  message: 'pages of browsers may not use this port: the request has the header "Origin"',
+  message: 'browser pages may not use this port: the request has an "Origin" header',
 };
 
 /** It need not listen: connections are handed to it. */
@@ -67,18 +69,33 @@ export function createGateway(options: GatewayOptions): Server {
       maxHeaderSize: HEADER_BYTES_MAX,
     },
     (request, response) => {
-      response.setHeader('X-Content-Type-Options', 'nosniff');
-      const path = (request.url ?? '/').replace(/\?.*/s, '');
-      if (path.startsWith('/v3/')) callMethod(path, options, request, response);
-      else sendPage(path, options, request, response);
+      const start = contained(
+        options.reportFailure,
+        'an HTTP request',
+        () => route(options, request, response),
+        () => response.destroy(),
+      );
+      // A pipelined request waits for the responses before it. Otherwise one connection could hold any number of results in memory.
+      if (response.socket === null) response.once('socket', () => setImmediate(start));
+      else start();
     },
   );
   return server;
 }
 
+function route(options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
+  if (request.socket.destroyed) return;
+  // The previous response on this connection may have set a timeout, and a watch may be quiet for any time.
+  request.socket.setTimeout(0);
+  response.setHeader('X-Content-Type-Options', 'nosniff');
+  const path = (request.url ?? '/').replace(/\?.*/s, '');
+  if (path.startsWith('/v3/')) callMethod(path, options, request, response);
+  else sendPage(path, options, request, response);
+}
+
 function sendPage(
   path: string,
-  { pages, access = OPEN_ACCESS, identity }: GatewayOptions,
+  { pages, access = OPEN_ACCESS, identity, reportFailure }: GatewayOptions,
   { method, headers, socket }: IncomingMessage,
   response: ServerResponse,
 ): void {
@@ -92,10 +109,13 @@ function sendPage(
     if (refused.status === 401) response.setHeader('WWW-Authenticate', AUTHENTICATE);
     return { ...refused, contentType: TEXT };
   };
-  allowed().then(
-    (made) => send(response, made),
-    (error: unknown) => send(response, { status: 500, contentType: TEXT, body: `${String(error)}\n` }),
-  );
+  allowed()
+    .then((made) => send(response, made))
+    .catch((error: unknown) => {
+      reportFailure(error, `GET ${path}`);
+      if (response.headersSent) response.destroy();
+      else send(response, { status: 500, contentType: TEXT, body: `${INTERNAL_ERROR.message}\n` });
+    });
 }
 
 /** Node.js leaves the body out for `HEAD`. */
@@ -104,20 +124,58 @@ function send(response: ServerResponse, { status, contentType, body }: Page): vo
   response.end(body);
 }
 
-function callMethod(path: string, options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
-  const route = ROUTES.get(path);
-  if (route === undefined) return send(response, NO_METHOD);
+function callMethod(url: string, options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
+  const path = ROUTES.get(url);
+  if (path === undefined) return send(response, NO_METHOD);
   if (request.method !== 'POST') return send(response, NOT_ALLOWED);
   if (request.headers.origin !== undefined) return refuse(request, response, FROM_A_PAGE);
-  const pieces: Buffer[] = [];
-  let size = 0;
-  request.on('data', (piece: Buffer) => {
-    size += piece.length;
-    if (size <= BODY_BYTES_MAX) pieces.push(piece);
-    else if (!response.headersSent) refuse(request, response, TOO_LARGE);
-  });
-  request.on('end', () => {
-    if (size <= BODY_BYTES_MAX) answer(route, options, Buffer.concat(pieces).toString(), request, response);
+  const call = new HttpCall(path, request, response, options);
+  const bytesMax = isOpenToAnybody(path) ? OPEN_BODY_BYTES_MAX : BODY_BYTES_MAX;
+  answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
+    endWithError(call, error),
+  );
+}
+
+async function answer(call: HttpCall, options: GatewayOptions, read: () => Promise<string | undefined>): Promise<void> {
+  const { path } = call;
+  const method = options.methods.get(path);
+  if (method === undefined)
+    return call.end({ code: STATUS.unimplemented, message: `unknown method ${path.slice(path.lastIndexOf('/') + 1)}` });
+  const { access = OPEN_ACCESS } = options;
+  if (access.isEnforced && !isOpenToAnybody(path)) await authenticate(call, access, method.kind);
+  const body = await read();
+  if (body === undefined || call.isOver) return;
+  const messages = parseBody(path, body);
+  if (method.kind === 'unary') return method.handle(call, messages[0] ?? new Uint8Array(0));
+  method.open(call);
+  call.deliver(messages);
+}
+
+/** Rejects an unknown caller before the body is read. The method checks the permissions of a known one. */
+async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
+  const sent = callerOf(call.peer, (name) => call.metadata.get(name));
+  const caller = kind === 'stream' ? access.lasting(sent) : sent;
+  if (access.refusal(caller, { kind: 'known' })?.kind !== 'unknown') return;
+  await access.settle(caller);
+  const refusal = access.refusal(caller, { kind: 'known' });
+  if (refusal?.kind !== 'unknown') return;
+  access.record(caller, call.path.slice(1), refusal);
+  throw new AccessError(refusal, caller);
+}
+
+/** Resolves with undefined if the client is gone, or if the body is too large and has been refused. */
+function readBody(request: IncomingMessage, response: ServerResponse, bytesMax: number): Promise<string | undefined> {
+  if (request.destroyed) return Promise.resolve(undefined);
+  return new Promise((resolve) => {
+    const pieces: Buffer[] = [];
+    let size = 0;
+    request.on('data', (piece: Buffer) => {
+      size += piece.length;
+      if (size <= bytesMax) pieces.push(piece);
+      else if (!response.headersSent) refuse(request, response, TOO_LARGE);
+    });
+    request.on('end', () => resolve(size <= bytesMax ? Buffer.concat(pieces.splice(0)).toString() : undefined));
+    request.on('close', () => resolve(undefined));
   });
 }
 
@@ -126,55 +184,4 @@ function refuse(request: IncomingMessage, response: ServerResponse, status: Grpc
   response.setHeader('Connection', 'close');
   response.once('finish', () => request.destroy());
   sendError(response, status);
-}
-
-function answer(
-  path: keyof Methods,
-  { methods, identity }: GatewayOptions,
-  body: string,
-  request: IncomingMessage,
-  response: ServerResponse,
-): void {
-  const method = methods.get(path);
-  const call = new HttpCall(path, request, response, identity);
-  if (method === undefined) {
-    call.end({ code: STATUS.unimplemented, message: `unknown method ${path.slice(path.lastIndexOf('/') + 1)}` });
-    return;
-  }
-  let messages: Uint8Array[];
-  try {
-    messages = messagesOf(path, body);
-  } catch (error) {
-    call.end(statusOf(error));
-    return;
-  }
-  if (method.kind === 'unary') return method.handle(call, messages[0] ?? new Uint8Array(0));
-  method.open(call);
-  call.deliver(messages);
-}
-
-/** One request, or several for a method that takes a stream of them: each in a line of its own. No body is an empty request. */
-function messagesOf(path: keyof Methods, body: string): Uint8Array[] {
-  const { request, streams } = METHODS[path];
-  const texts = streams.startsWith('client') && /\n\s*\{/.test(body) ? linesOrAll(body) : [body];
-  const messages = texts.map((text) => encodeMessage(request, messageOfJson(request, parsed(text)) as never));
-  if (messages.some(({ length }) => length > DEFAULT_LIMITS.requestBytes))
-    throw new EtcdError('invalidArgument', TOO_LARGE.message);
-  return messages;
-}
-
-/** A single value may also stand in several lines. */
-function linesOrAll(body: string): string[] {
-  const lines = body.split('\n').filter((line) => line.trim() !== '');
-  return lines.every((line) => /^\s*\{.*\}\s*$/.test(line)) ? lines : [body];
-}
-
-function parsed(text: string): unknown {
-  if (text.trim() === '') return {};
-  try {
-    return JSON.parse(text) as unknown;
-  } catch (error) {
-    const message = (error as SyntaxError).message;
-    throw new EtcdError('invalidArgument', message.startsWith('Unexpected end') ? 'unexpected EOF' : message);
-  }
 }

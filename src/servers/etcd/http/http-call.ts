@@ -6,13 +6,23 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { GrpcCall } from '../../grpc/grpc-call.ts';
 import { Metadata } from '../../grpc/metadata.ts';
-import { type GrpcStatus, OK } from '../../grpc/status.ts';
+import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../grpc/status.ts';
 import { decodeMessage } from '../codec/message-codec.ts';
 import { jsonOfMessage, jsonText } from './json-codec.ts';
 import { sendError, streamErrorText } from './http-errors.ts';
+import type { ReportFailure } from '../../../model/contained-failures.ts';
+import { DEFAULT_LIMITS } from '../../grpc/limits.ts';
 
 /** What a client of the gateway may send as metadata, besides `authorization`, which holds the token. */
 const METADATA_PREFIX = 'grpc-metadata-';
+
+const UNREAD: GrpcStatus = { code: STATUS.resourceExhausted, message: 'the client is not reading its responses' };
+
+export interface HttpCallOptions {
+  /** Of a secured node. */
+  readonly identity?: TlsIdentity | undefined;
+  readonly reportFailure: ReportFailure;
+}
 
 export class HttpCall implements GrpcCall {
   readonly path: keyof Methods;
@@ -25,6 +35,7 @@ export class HttpCall implements GrpcCall {
   onCancel: (() => void) | undefined = undefined;
   onWritable: (() => void) | undefined = undefined;
   readonly #response: ServerResponse;
+  readonly #reportFailure: ReportFailure;
   readonly #isStream: boolean;
   /** Messages of the client that are not delivered, and then its end. */
   #waiting: Uint8Array[] = [];
@@ -35,8 +46,9 @@ export class HttpCall implements GrpcCall {
     path: keyof Methods,
     request: IncomingMessage,
     response: ServerResponse,
-    identity: TlsIdentity | undefined,
+    { identity, reportFailure }: HttpCallOptions,
   ) {
+    this.#reportFailure = reportFailure;
     this.path = path;
     this.metadata = metadataOf(request);
     this.peer = peerOf(request.socket, identity);
@@ -45,10 +57,10 @@ export class HttpCall implements GrpcCall {
     response.on('close', () => {
       if (this.isOver) return;
       this.isOver = true;
-      this.onCancel?.();
+      this.#run(() => this.onCancel?.());
     });
     response.on('drain', () => {
-      if (!this.isOver) this.onWritable?.();
+      if (!this.isOver) this.#run(() => this.onWritable?.());
     });
   }
 
@@ -70,6 +82,10 @@ export class HttpCall implements GrpcCall {
 
   send(message: Uint8Array, front?: Uint8Array): boolean {
     if (this.isOver) return false;
+    if (this.#response.writableLength > DEFAULT_LIMITS.unreadBytes) {
+      this.#cancel(UNREAD);
+      return false;
+    }
     const { response: name } = METHODS[this.path];
     const json = jsonOfMessage(
       name,
@@ -88,6 +104,8 @@ export class HttpCall implements GrpcCall {
     if (this.isOver) return;
     this.isOver = true;
     const response = this.#response;
+    // Closes the connection of a client that stops reading, which would keep the rest of the response in memory.
+    if (response.writableLength > 0) response.setTimeout(DEFAULT_LIMITS.unreadMs);
     if (status.code === OK.code) {
       if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' });
       response.end();
@@ -96,14 +114,34 @@ export class HttpCall implements GrpcCall {
     } else sendError(response, status);
   }
 
+  fail(error: unknown): void {
+    this.#reportFailure(error, this.path);
+    this.#run(() => this.#cancel(INTERNAL_ERROR));
+  }
+
+  #cancel(status: GrpcStatus): void {
+    if (this.isOver) return;
+    this.end(status);
+    this.onCancel?.();
+  }
+
+  /** Runs code of the method. An error in it fails this call only. */
+  #run(handler: () => void): void {
+    try {
+      handler();
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
   #pass(): void {
     while (!this.#isPaused && !this.isOver) {
       const message = this.#waiting.shift();
-      if (message !== undefined) this.onMessage?.(message);
+      if (message !== undefined) this.#run(() => this.onMessage?.(message));
       else if (this.#isEndTold) return;
       else {
         this.#isEndTold = true;
-        this.onEnd?.();
+        this.#run(() => this.onEnd?.());
       }
     }
   }

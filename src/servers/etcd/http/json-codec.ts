@@ -5,12 +5,17 @@
 import type { Messages } from '../../../gen/etcd-messages.ts';
 import { defaultOf, type Field, fieldsOf, type Given, type MessageName } from '../codec/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
+import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
+import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
+/** Only transactions nest, by two messages for each level. One that is deeper than this has too many operations, as in etcd. */
+const DEPTH_MAX: number = 2 * (KV_TXN_PARTS_MAX + 1);
+
 /** A message for `encodeMessage`. Fields that are unknown are passed over. Throws an {@link EtcdError}. */
 export function messageOfJson<Name extends MessageName>(name: Name, json: unknown): Given<Messages[Name]> {
-  return messageOf(fieldsOf(name), name, json) as unknown as Given<Messages[Name]>;
+  return messageOf(fieldsOf(name), name, json, 0) as unknown as Given<Messages[Name]>;
 }
 
 export function jsonOfMessage<Name extends MessageName>(name: Name, message: Messages[Name]): Values {
@@ -25,21 +30,22 @@ export function jsonText(json: unknown): string {
   );
 }
 
-function messageOf(fields: readonly Field[], place: string, json: unknown): Values {
+function messageOf(fields: readonly Field[], place: string, json: unknown, depth: number): Values {
+  if (depth > DEPTH_MAX) throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrong(place, 'an object', json);
   const given = json as Values;
   const message: Record<string, unknown> = {};
   for (const field of fields) {
     const value = given[field.protoName] ?? given[field.name];
     if (value === undefined || value === null) continue;
-    if (!field.isList) message[field.name] = valueOf(field, value);
+    if (!field.isList) message[field.name] = valueOf(field, value, depth);
     else if (!Array.isArray(value)) throw wrong(field.protoName, 'a list', value);
-    else message[field.name] = value.map((item) => valueOf(field, item));
+    else message[field.name] = value.map((item) => valueOf(field, item, depth));
   }
   return message;
 }
 
-function valueOf(field: Field, value: unknown): unknown {
+function valueOf(field: Field, value: unknown, depth: number): unknown {
   const { protoName: place, type, values } = field;
   if (values !== undefined) {
     const name = typeof value === 'number' ? values[value] : values.find((one) => one === value);
@@ -50,7 +56,7 @@ function valueOf(field: Field, value: unknown): unknown {
     case 'bytes':
       return bytesOf(place, value);
     case 'string':
-      if (typeof value !== 'string') throw wrong(place, 'a text', value);
+      if (typeof value !== 'string') throw wrong(place, 'a string', value);
       return value;
     case 'bool':
       if (typeof value !== 'boolean') throw wrong(place, 'true or false', value);
@@ -65,7 +71,7 @@ function valueOf(field: Field, value: unknown): unknown {
     case 'uint64':
       return Number(wholeNumber(place, value, [-(2n ** 53n) + 1n, 2n ** 53n - 1n]));
     default:
-      return messageOf(field.fields(), place, value);
+      return messageOf(field.fields(), place, value, depth + 1);
   }
 }
 
@@ -78,7 +84,7 @@ function wholeNumber(place: string, value: unknown, [least, most]: readonly [big
 }
 
 function bytesOf(place: string, value: unknown): Uint8Array {
-  if (typeof value !== 'string') throw wrong(place, 'a text in base64', value);
+  if (typeof value !== 'string') throw wrong(place, 'a base64 string', value);
   const at = value.search(/[^A-Za-z0-9+/]/);
   const end = at === -1 ? value.length : at;
   const isPadded = /^={0,2}$/.test(value.slice(end)) && value.length % 4 === 0;
@@ -91,7 +97,9 @@ function bytesOf(place: string, value: unknown): Uint8Array {
 }
 
 function wrong(place: string, expected: string, value: unknown): EtcdError {
-  const given = jsonText(value);
+  // JSON.stringify recurses, and a list or an object may be nested to any depth.
+  const isNested = typeof value === 'object' && value !== null;
+  const given = isNested ? (Array.isArray(value) ? 'a list' : 'an object') : jsonText(value);
   const shown = given.length > 60 ? `${given.slice(0, 60)}...` : given;
   return new EtcdError('invalidArgument', `${place}: ${shown} is not ${expected}`);
 }

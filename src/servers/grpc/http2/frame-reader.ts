@@ -67,6 +67,6 @@ export class FrameReader {
 
 function payloadBytes(bytes: Buffer, at: number): number {
   const size = ((bytes[at] as number) << 16) | ((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number);
-  if (size > FRAME_BYTES_MAX) throw new Http2Fault(ERROR.frameSize, `a frame of ${size} bytes`);
+  if (size > FRAME_BYTES_MAX) throw new Http2Fault(ERROR.frameSize, `invalid frame size of ${size} bytes`);
   return size;
 }

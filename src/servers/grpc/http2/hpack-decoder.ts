@@ -64,7 +64,7 @@ export class HpackDecoder {
     while (this.#at < to) {
       const first = bytes[this.#at] as number;
       if ((first & 0xe0) === 0x20) {
-        if (fields.length > 0) throw broken('a table size after the first field');
+        if (fields.length > 0) throw broken('table size update after the first field');
         this.#resize(this.#integer(5));
         continue;
       }
@@ -93,7 +93,7 @@ export class HpackDecoder {
       index <= STATIC_TABLE.length
         ? STATIC_TABLE[index - 1]
         : this.#table[this.#table.length + STATIC_TABLE.length - index];
-    if (field === undefined) throw broken('an index outside the tables');
+    if (field === undefined) throw broken('index out of range');
     return field;
   }
 
@@ -107,7 +107,7 @@ export class HpackDecoder {
   }
 
   #resize(bytesMax: number): void {
-    if (bytesMax > TABLE_BYTES_MAX) throw broken('a table size above the allowed one');
+    if (bytesMax > TABLE_BYTES_MAX) throw broken('table size exceeds the limit');
     if (bytesMax !== this.#tableBytesMax) this.version += 1;
     this.#tableBytesMax = bytesMax;
     this.#evict(bytesMax);
@@ -129,20 +129,20 @@ export class HpackDecoder {
       value += (byte & 0x7f) * 2 ** (7 * count);
       if (byte < 0x80) return value;
     }
-    throw broken('an integer without end');
+    throw broken('integer is truncated or too large');
   }
 
   #text(): string {
-    if (this.#at >= this.#end) throw broken('a text is missing');
+    if (this.#at >= this.#end) throw broken('a string is missing');
     const isHuffman = (this.#bytes[this.#at] as number) >= 0x80;
     const size = this.#integer(7);
     const from = this.#at;
-    if (size > this.#end - from) throw broken('a text is cut off');
+    if (size > this.#end - from) throw broken('a string is truncated');
     this.#at += size;
     const text = isHuffman
       ? decodeHuffman(this.#bytes, from, this.#at)
       : this.#bytes.toString('latin1', from, this.#at);
-    if (text === undefined) throw broken('a text in a wrong code');
+    if (text === undefined) throw broken('invalid Huffman encoding');
     return text;
   }
 }

@@ -1,4 +1,5 @@
 /** Decoder of the Huffman code for header texts, RFC 7541 5.2 and appendix B. It reads four bits at a time. */
+import { once } from '../../../base/once.ts';
 
 /** Symbols in hexadecimal by the length of their code in bits. The code is canonical: these lengths determine it. */
 const SYMBOLS: readonly (readonly [bits: number, symbols: string])[] = [
@@ -41,11 +42,11 @@ interface Codes {
   readonly ends: Uint8Array;
 }
 
-const CODES: Codes = buildCodes();
+const loadCodes: () => Codes = once(buildCodes);
 
 /** One character for each byte; undefined when the bits are no text in this code. */
 export function decodeHuffman(bytes: Buffer, from: number, to: number): string | undefined {
-  const { steps, ends } = CODES;
+  const { steps, ends } = loadCodes();
   const text = Buffer.allocUnsafe(Math.ceil(((to - from) * 8) / SHORTEST_CODE_BITS));
   let size = 0;
   let node = 0;

@@ -98,7 +98,7 @@ describe('what a node waits for', () => {
     assert.deepEqual(waiting?.nodes, ['b']);
     assert.equal(
       waiting?.advice,
-      'start b with its data: one more voter is needed; if it is lost for good, see funknode recover --help',
+      'start b with its data: one more voter is needed; if it is permanently lost, see funknode recover --help',
     );
   });
 
@@ -109,11 +109,17 @@ describe('what a node waits for', () => {
       const configuration = { ...EMPTY_CONFIGURATION, voters: members(voters) };
       return waitingOf(nodeState({ leader: undefined, configuration, aliveOthers: () => others }))?.advice;
     };
-    assert.match(adviceOf('abc', '') ?? '', /^start b or c with its data: one more voter .* if both are lost for good/);
-    assert.match(adviceOf('abcde', 'b') ?? '', /^start c or d or e with its data: one .* if all are lost/);
-    assert.match(adviceOf('abcde', '') ?? '', /^start 2 of b, c, d, e with their data: 2 more .* if 3 are lost/);
+    assert.match(
+      adviceOf('abc', '') ?? '',
+      /^start b or c with its data: one more voter .* if both are permanently lost/,
+    );
+    assert.match(adviceOf('abcde', 'b') ?? '', /^start c or d or e with its data: one .* if all are permanently lost/);
+    assert.match(
+      adviceOf('abcde', '') ?? '',
+      /^start 2 of b, c, d, e with their data: 2 more .* if 3 are permanently lost/,
+    );
     assert.match(adviceOf('abcd', 'd') ?? '', /^start b or c with its data/);
-    assert.match(adviceOf('abc', 'b') ?? '', /^2 of 3 voters are alive, and none is elected/);
+    assert.match(adviceOf('abc', 'b') ?? '', /^2 of 3 voters are alive, but no leader has been elected/);
   });
 
   it('is a voter that gossip suspects, long before it is known to have failed', () => {
@@ -126,7 +132,7 @@ describe('what a node waits for', () => {
     const waiting = waitingOf(nodeState({ ...lost, aliveOthers: () => [] }));
     assert.match(
       waiting?.advice ?? '',
-      /recover --help; if they run, but at other addresses .*--join or .*--zeroconf$/,
+      /recover --help; if they are running at new addresses.*--join or .*--zeroconf$/,
     );
     const one = [{ node: 'c' as NodeId, member: 'c@1' as MemberId, clusterId: OURS }];
     assert.match(waitingOf(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);
@@ -134,18 +140,24 @@ describe('what a node waits for', () => {
 
   it('is another version, when a voter has refused the log to this one', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, lackingVersion: '0.9.0' }));
-    assert.match(waiting?.advice ?? '', /cannot read the log of the cluster: install version 0\.9\.0 or newer here$/);
+    assert.match(
+      waiting?.advice ?? '',
+      /cannot read the cluster's log: install version 0\.9\.0 or newer on this node$/,
+    );
   });
 
   it('is shards, when the leader has given it none for a while', () => {
     const leftOut = { isInMap: false, leader: 'b' as NodeId };
     const waiting = waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000 }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['shards', ['b']]);
-    assert.equal(waiting?.advice, 'the leader b gives this node no shards yet: the log of b may say why');
+    assert.equal(
+      waiting?.advice,
+      'the leader b has not assigned shards to this node yet: check the log of b for the cause',
+    );
     const hold = { deaths: 3, until: 17_200 };
     assert.match(
       waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000, hold }))?.advice ?? '',
-      /^this node was lost 3 times in five minutes, .*: the leader b gives it no shards for another 8 s \(--flap-hold\)$/,
+      /^this node failed 3 times in five minutes .*: the leader b will not assign it shards for another 8 s \(--flap-hold\)$/,
     );
     assert.equal(waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 6_000 })), undefined, 'it takes a moment');
     assert.equal(waitingOf(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);
@@ -156,12 +168,12 @@ describe('what a node waits for', () => {
     assert.equal(waiting?.reason, 'leader');
     assert.match(
       waiting?.advice ?? '',
-      /^all voters are alive, and none is elected; .* open the Raft port \(TCP, 7947/,
+      /^all voters are alive, but no leader has been elected; .* open the Raft port \(TCP, 7947/,
     );
     const configuration = { ...EMPTY_CONFIGURATION, voters: [OTHER] };
     assert.match(
       waitingOf(nodeState({ leader: undefined, configuration }))?.advice ?? '',
-      /^b, the only voter, is alive and does not lead; /,
+      /^b, the only voter, is alive but is not the leader; /,
     );
   });
 
@@ -169,7 +181,7 @@ describe('what a node waits for', () => {
     const waiting = waitingOf(nodeState({ clusterId: undefined, leader: undefined, expect: 3 }));
     assert.equal(waiting?.reason, 'members');
     assert.deepEqual(waiting?.nodes, [], 'those that are here are not waited for');
-    assert.match(waiting?.advice ?? '', /^one more node is needed: 2 of 3 expected nodes are here \(a, b\); start /);
+    assert.match(waiting?.advice ?? '', /^one more node is needed: 2 of 3 expected nodes are present \(a, b\); start /);
     assert.equal(waitingOf(nodeState({ clusterId: undefined, now: 1_000 })), undefined);
   });
 
@@ -190,14 +202,14 @@ describe('what a node waits for', () => {
   it('is gossip that refuses the node, when Raft alone reaches it', () => {
     const refusals = (): string[] => ['10.0.0.2:7946: the gossip keys differ'];
     const waiting = waitingOf(nodeState({ isInMap: false, aliveOthers: () => [], refusals }));
-    assert.equal(waiting?.advice, 'no other node gossips with this one; 10.0.0.2:7946: the gossip keys differ');
+    assert.equal(waiting?.advice, 'no other node is gossiping with this one; 10.0.0.2:7946: the gossip keys differ');
     assert.notEqual(waitingOf(nodeState({ isInMap: false, refusals }))?.reason, 'members');
   });
 
   it('sends the operator of a new node, which does not know the voters, to one of them', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, isInGroup: false, configuration: EMPTY_CONFIGURATION }));
     assert.equal(waiting?.reason, 'leader');
-    assert.match(waiting?.advice ?? '', /funkctl status on one of its voters says what is missing$/);
+    assert.match(waiting?.advice ?? '', /funkctl status on one of its voters to see what is missing$/);
   });
 });
 

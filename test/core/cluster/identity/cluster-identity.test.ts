@@ -1,4 +1,4 @@
-/** Which cluster a node creates or joins, and what happens when two clusters of one name meet: raft.md 9.5; recovery.md, Two clusters of one name. */
+/** Which cluster a node creates or joins, and what happens when two clusters of one name meet: raft.md 9.5; recovery.md, Two clusters with the same name. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ClusterIdentity, type ClusterIdentityStep } from '../../../../src/core/cluster/identity/cluster-identity.ts';
@@ -32,6 +32,7 @@ function peer(name: string, clusterId: ClusterId | undefined, dataId = '0'): Pee
     isAlive: true,
     isUnfit: false,
     priority: 0,
+    votersMin: 0,
     reads: 0,
   };
 }
@@ -338,7 +339,7 @@ describe('two clusters of one name that meet', () => {
     assert.deepEqual(bench.look(), [{ kind: 'yield', yielded }]);
     const other = new Bench(ZEROCONF, 'voter', { yielded });
     other.clusterIdentity.bind(LARGER);
-    assert.deepEqual(other.look(), [], 'its data is of another cluster now');
+    assert.deepEqual(other.look(), [], 'its data belongs to another cluster now');
   });
 
   it('a learner leaves when the only voter of its cluster is a member of the other one', () => {

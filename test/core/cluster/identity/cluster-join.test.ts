@@ -12,6 +12,7 @@ import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import type { SimulatedProcess } from '../../../sim/process.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
+import { followerOf } from '../../../sim/scenarios.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 
@@ -131,13 +132,13 @@ describe('a node that followed before it was a member', () => {
   });
 });
 
-describe('giving up the vote', () => {
+describe('handing the vote to a spare node', () => {
   it('ends when the leader that was asked confirms it, and no other node', () => {
     const simulation = new Simulation(quietOptions(1), new Trace());
-    machines(simulation, 3);
+    machines(simulation, 4);
     form(simulation);
     const leader = simulation.leader() as Machine;
-    const leaving = simulation.machines.find((machine) => machine !== leader) as Machine;
+    const leaving = followerOf(simulation);
     const process = leaving.process as SimulatedProcess;
     const self = process.cluster.self;
     let votersAtTheEnd: readonly string[] | undefined;
@@ -158,6 +159,6 @@ describe('giving up the vote', () => {
     }
     simulation.network.heal();
     mustBecome(simulation, 'leaving', () => (votersAtTheEnd === undefined ? 'not yet' : undefined), 20_000);
-    assert.ok(!votersAtTheEnd?.includes(self), 'its vote was given up before it left');
+    assert.ok(!votersAtTheEnd?.includes(self), 'its vote was handed over before it left');
   });
 });

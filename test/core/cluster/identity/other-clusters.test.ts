@@ -76,7 +76,7 @@ describe('the advice where two clusters meet', () => {
 
   it('is a command to copy into a shell, with the data directory and an address to join', () => {
     const advice = conflictAdvice({ ...conflict, goesOn: 'theirs' }, { ours: A, dataDir: "/srv/Node's data" });
-    assert.match(advice, /`funknode recover rejoin '\/srv\/Node'\\''s data' --yes`/);
+    assert.match(advice, /`funknode recover rejoin "\/srv\/Node's data" --yes`/);
     assert.match(advice, /--join 10\.0\.0\.2:7946$/);
   });
 
@@ -86,6 +86,6 @@ describe('the advice where two clusters meet', () => {
       { ours: A, dataDir: undefined },
     );
     assert.doesNotMatch(advice, /recover rejoin/);
-    assert.match(advice, /start it again with --join/);
+    assert.match(advice, /restart it with --join/);
   });
 });

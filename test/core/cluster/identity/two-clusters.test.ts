@@ -125,7 +125,7 @@ describe('two clusters of one name that meet', () => {
     assert.ok(serves(winner) && !serves(loser));
     assert.equal(simulation.view(loser)?.waiting?.reason, 'conflict');
     assert.equal(put(simulation, loser, 'late').kind, 'refused');
-    assert.equal(read(simulation, loser, 'k'), 1, 'its data can be read');
+    assert.equal(read(simulation, loser, 'k'), 1, 'its data can still be read');
     for (let i = 0; i < 4; i++) {
       cutApart(simulation, [winner], [loser]);
       staysSingle(simulation, 7_000);
@@ -218,7 +218,7 @@ function forceNewCluster({ directory, nodeId }: Machine): void {
   const log: RecoveredLog = { hardState, snapshot, entries, commitHint, tornTail: undefined };
   const copy = copyOfLog(log, clusterId);
   assert.ok(copy !== undefined);
-  const forced = forcedState(logOfCopy(copy), clusterId);
+  const forced = forcedState(logOfCopy(copy), clusterId, Date.UTC(2027, 0));
   const dataId = 'f'.repeat(16) as DataId;
   const configuration = { ...EMPTY_CONFIGURATION, voters: [memberId(nodeId, dataId)] };
   const { base } = forced;
@@ -259,7 +259,7 @@ describe('a cluster that was forced anew, when the lost machines come back', () 
     staysSingle(simulation, 20_000);
     assert.ok(serves(survivor) && epochOf(simulation, 7) > 1_000_000);
     for (const machine of lost)
-      assert.match(simulation.view(machine)?.waiting?.advice ?? '', /recover rejoin|start it again/);
+      assert.match(simulation.view(machine)?.waiting?.advice ?? '', /recover rejoin|restart it/);
     for (const machine of lost) {
       simulation.crash(machine, 'killed');
       setAside(machine);

@@ -143,3 +143,27 @@ describe('requests of clients of etcd', () => {
     assert.equal(fateOf(askStore(simulation, first, store(getOf('1')), 5_000)), 'NO_LEADER');
   });
 });
+
+it('a removed node serves no keys until it is added again', () => {
+  const simulation = cluster(19, { nonVoters: 1 });
+  const leader = leaderOf(simulation);
+  const removed = simulation.machines.find((machine) => machine !== leader) as Machine;
+  askStore(simulation, leader, store(putOf('a', '1')));
+  const outcomes: string[] = [];
+  removed.process?.watches.watch({ ...one('a'), startRevision: 0, prevKv: false }, ({ kind }) => outcomes.push(kind));
+  const fates = (): string[] =>
+    [store(getOf('a'), 'stale'), store(getOf('a')), store(putOf('b', '1'))].map((request) =>
+      fateOf(askStore(simulation, removed, request)),
+    );
+  const change = (kind: 'removeNode' | 'addNode'): void => {
+    simulation.request(leader, { kind, node: removed.nodeId });
+    const isDone = (): boolean => simulation.view(removed)?.isRemoved === (kind === 'removeNode');
+    mustBecome(simulation, kind, () => (isDone() ? undefined : 'not yet'), 10_000);
+  };
+  change('removeNode');
+  assert.deepEqual(fates(), ['NOT_A_MEMBER', 'NOT_A_MEMBER', 'NOT_A_MEMBER']);
+  assert.equal(outcomes.at(-1), 'ended');
+  change('addNode');
+  simulation.run(3_000);
+  assert.deepEqual(fates(), ['done', 'done', 'done']);
+});

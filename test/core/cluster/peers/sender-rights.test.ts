@@ -23,7 +23,7 @@ function reason(role: NodeKind, message: PeerMessage, nodeId: NodeId | undefined
 
 describe('what a node may send by its certificate', () => {
   it('depends on its role', () => {
-    const lesser = 'its sender has a certificate for a lesser role';
+    const lesser = "the sender's certificate is for a less privileged role";
     const reasons = (role: NodeKind): unknown[] => [VOTE, LEASE, FOLLOW].map((message) => reason(role, message));
     assert.deepEqual(reasons('voter'), [undefined, undefined, undefined]);
     assert.deepEqual(reasons('non-voter'), [lesser, undefined, undefined]);
@@ -52,13 +52,14 @@ describe('what a node may send by its certificate', () => {
     const change = asked({ kind: 'auth', change: { kind: 'grantRole', user: 'eve', role: 'root' } });
     const compact = asked({ kind: 'compact', revision: 5 });
     assert.deepEqual([reason('voter', change), reason('non-voter', compact)], [undefined, undefined]);
-    for (const role of ['non-voter', 'non-member'] as const) assert.match(String(reason(role, change)), /lesser role/);
+    for (const role of ['non-voter', 'non-member'] as const)
+      assert.match(String(reason(role, change)), /less privileged role/);
   });
 
   it('is said in its own name, but for what voters pass on', () => {
     assert.match(String(reason('voter', FOLLOW, 'n3' as NodeId)), /another node/);
     assert.equal(reason('voter', { ...LEASE, relayFor: 'n3' as NodeId }), undefined);
-    assert.match(String(reason('non-voter', { ...LEASE, relayFor: 'n3' as NodeId })), /lesser role/);
+    assert.match(String(reason('non-voter', { ...LEASE, relayFor: 'n3' as NodeId })), /less privileged role/);
   });
 
   it('is not bound to a name that the certificate does not have', () => {

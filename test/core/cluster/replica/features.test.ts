@@ -5,6 +5,7 @@ import type { DecodeError } from '../../../../src/base/errors.ts';
 import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-creation.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Peer } from '../../../../src/core/cluster/peers/peers.ts';
+import { recordMembers } from '../../../../src/core/cluster/replica/number-records.ts';
 import { forcedState } from '../../../../src/core/cluster/replica/recovered-state.ts';
 import { Features } from '../../../../src/core/cluster/replica/features.ts';
 import type { Replica } from '../../../../src/core/cluster/replica/replica.ts';
@@ -44,6 +45,7 @@ function peer(member: MemberId, fields: Partial<Peer> = {}): Peer {
     isUnfit: false,
     reads: 1,
     priority: 0,
+    votersMin: 0,
     ...fields,
   };
 }
@@ -131,7 +133,10 @@ describe('a leader that is to write entries of a new kind', () => {
   it('refuses while a node of an older version lives or may return, and names it and the way out', () => {
     const bench = new Bench().gossip(peer(B, { reads: 0 }), peer(C, { reads: 0, isAlive: false }));
     const reason = bench.enable() ?? '';
-    assert.match(reason, /must run version 0\.2\.0 or newer for this: b runs an older one: upgrade it; c .* is down/);
+    assert.match(
+      reason,
+      /requires version 0\.2\.0 or newer on every node: b runs an older version: upgrade it; c .* is down/,
+    );
     assert.match(reason, /remove it with "funkctl node rm c"/);
     assert.deepEqual(bench.features.states()[0]?.lagging, ['b', 'c']);
     assert.equal(bench.features.needed, 0);
@@ -148,7 +153,10 @@ describe('a leader that is to write entries of a new kind', () => {
   });
 
   it('waits for a node that is about to join', () => {
-    assert.match(new Bench().gossip(peer(B, { reads: 0, clusterId: undefined })).enable() ?? '', /b runs an older one/);
+    assert.match(
+      new Bench().gossip(peer(B, { reads: 0, clusterId: undefined })).enable() ?? '',
+      /b runs an older version/,
+    );
   });
 });
 
@@ -159,7 +167,10 @@ describe('a node of an older version that comes when a feature is on', () => {
     bench.run();
     assert.deepEqual(bench.warnings(), []);
     bench.gossip(peer(B, { reads: 0, clusterId: undefined }));
-    assert.match(bench.warnings().join('\n'), /^node b runs a version .* install version 0\.2\.0 or newer there$/);
+    assert.match(
+      bench.warnings().join('\n'),
+      /^node b runs a version .* install version 0\.2\.0 or newer on that node$/,
+    );
     bench.gossip(peer(B, { reads: 0 }));
     const asks = (reads: number) => (effects: ClusterEffect[]) =>
       assert.equal(bench.features.mayFollow(B, reads, effects), reads > 0);
@@ -235,6 +246,20 @@ describe('the state of a cluster with a feature', () => {
     const after = new ReplicatedState();
     after.restore(meta, forcedState({ ...log, entries: [...log.entries, on] }).image);
     assert.deepEqual([...after.features], [1]);
+  });
+
+  it('keeps the declared minimum of voters after a forced start, and forgets a shrink', () => {
+    const log = logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 });
+    const records = [recordMembers('min-voters')[2], recordMembers('shrunk-from')[4]] as MemberId[];
+    const added = records.map((member, i) =>
+      entry(log.entries.length + 1 + i, encodeCommand({ kind: 'exclude', member })),
+    );
+    const after = new ReplicatedState();
+    after.restore(meta, forcedState({ ...log, entries: [...log.entries, ...added] }).image);
+    assert.deepEqual(
+      records.map((member) => after.isExcluded(member)),
+      [true, false],
+    );
   });
 
   it('of a newer version is not taken, and the version to install is named', () => {

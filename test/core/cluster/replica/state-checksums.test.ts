@@ -98,7 +98,9 @@ function tamper({ directory }: Machine): void {
 describe('a member whose disk gave it another state', () => {
   for (const who of ['follower', 'leader'] as const)
     it(`stops, and the others go on: ${who}`, () => {
-      const simulation = new WatchedSimulation(quietOptions(2, { voters: 3, nonVoters: 1 }), new Trace());
+      // The leader keeps enough entries for the victim to catch up: a snapshot would repair its state.
+      const snapshots = { entries: 6, trailing: 100 };
+      const simulation = new WatchedSimulation(quietOptions(3, { voters: 3, nonVoters: 1, snapshots }), new Trace());
       for (let i = 0; i < 3; i++) simulation.addMachine('voter');
       simulation.addMachine('non-voter');
       for (const machine of simulation.machines) simulation.start(machine);

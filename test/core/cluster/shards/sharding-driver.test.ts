@@ -46,6 +46,7 @@ function rig(): {
   const ownMember: { [Part in keyof OwnMember]?: unknown } = {
     self: SELF,
     features: { isWithheld: () => false },
+    kv: { wantedResults: () => 'none' },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,
     onCommand: (...[entry, applied, now, effects]: Parameters<OwnMember['onCommand']>) => {

@@ -8,6 +8,7 @@ import {
   nextChange,
   successor,
 } from '../../../../src/core/cluster/voters/autopilot-plan.ts';
+import { planStops, type StoppingVoter } from '../../../../src/core/cluster/voters/stop-plan.ts';
 import type { MemberId, NodeId } from '../../../../src/model/ids.ts';
 import { nodeIdOf } from '../../../../src/model/ids.ts';
 import { type Configuration, EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
@@ -43,8 +44,13 @@ function facts(scene: Scene): AutopilotInput {
     self: A,
     now: NOW,
     votersWanted: 5,
+    votersMin: 0,
     isAutoJoin: true,
+    isPaused: false,
+    hasLeft: () => false,
+    presence: (one) => (absent[one] === undefined ? 'running' : 'stopped'),
     retiring: new Set(),
+    excluded: new Set(),
     wanted: new Set(),
     isNewCluster: true,
     lastChangeAt: Number.NEGATIVE_INFINITY,
@@ -187,15 +193,23 @@ describe('a node that an operator adds', () => {
 });
 
 describe('shrinking', () => {
-  it('removes a voter that stops when the others keep a quorum', () => {
-    assert.deepEqual(change({ alive: [A, B, C], voters: [A, B, C], retiring: new Set([B]) }), {
+  it('removes a voter that an operator excluded, also below the declared minimum, but not one that stops', () => {
+    const scene: Scene = { alive: [A, B, C], voters: [A, B, C], retiring: new Set([B]), votersMin: 3 };
+    assert.equal(change(scene), undefined);
+    assert.deepEqual(change({ ...scene, excluded: new Set([B]) }), {
       kind: 'remove',
       member: B,
     });
   });
 
-  it('keeps a voter that stops when its removal would cost the quorum', () => {
-    const scene: Scene = { alive: [A, B], voters: [A, B, C], retiring: new Set([B]), absent: { [C]: 5_000 } };
+  it('keeps an excluded voter when its removal would cost the quorum', () => {
+    const scene: Scene = {
+      alive: [A, B],
+      voters: [A, B, C],
+      retiring: new Set([B]),
+      excluded: new Set([B]),
+      absent: { [C]: 5_000 },
+    };
     assert.notEqual(change(scene)?.kind, 'remove');
   });
 
@@ -211,6 +225,13 @@ describe('shrinking', () => {
     const scene: Scene = { alive: [B, A], voters: [A, B], learners: [] };
     assert.equal(change({ ...scene, evenSince: NOW - 1_000 }), undefined);
     assert.deepEqual(change({ ...scene, evenSince: NOW - 2_000 }), { kind: 'demote', member: B });
+  });
+
+  it('keeps an even number at or below the declared minimum', () => {
+    assert.equal(change({ alive: [B, A], voters: [A, B], evenSince: NOW - 60_000, votersMin: 3 }), undefined);
+    const dead: Scene = { alive: [A, B, C], voters: [A, B, C, D], absent: { [D]: 120_000 }, isNewCluster: false };
+    assert.deepEqual(change({ ...dead, votersMin: 3 }), { kind: 'remove', member: D });
+    assert.equal(change({ ...dead, votersMin: 5 }), undefined);
   });
 
   it('keeps an even number while one of them is away: the demotion could cost the quorum', () => {
@@ -279,6 +300,78 @@ describe('a voter that is dead', () => {
   });
 });
 
+describe('a voter that has left gossip', () => {
+  const scene: Scene = {
+    alive: [A, B, D],
+    voters: [A, B, C],
+    absent: { [C]: 1_000 },
+    hasLeft: (one) => one === C,
+    votersWanted: 3,
+    isNewCluster: false,
+    lastChangeAt: NOW,
+  };
+
+  it('is replaced as soon as a spare node has caught up', () => {
+    assert.deepEqual(change(scene), { kind: 'addLearner', member: D });
+    assert.deepEqual(change({ ...scene, learners: [D], caughtUp: [D] }), {
+      kind: 'exchange',
+      promote: [D],
+      remove: [C],
+    });
+  });
+
+  it('keeps its vote during a pause, and when there is no spare node', () => {
+    assert.equal(change({ ...scene, learners: [D], caughtUp: [D], isPaused: true }), undefined);
+    assert.equal(change({ ...scene, alive: [A, B] }), undefined);
+  });
+});
+
+describe('a voter that is stopping', () => {
+  const stop = (scene: Scene, request: Partial<StoppingVoter> = {}): string => {
+    const input = facts({ voters: [A, B, C], alive: [A, B, C], retiring: new Set([B]), ...scene });
+    const plan = planStops(input, [{ member: B, waitingForMs: 0, hasSuccessor: false, ...request }]);
+    return plan.kind === 'change' ? `${storyOf(plan.change)}${plan.shrinks ? ', shrinking' : ''}` : plan.kind;
+  };
+  const spare: Scene = { alive: [A, B, C, D], learners: [D] };
+  const thirdDown: Scene = { absent: { [C]: 1 } };
+
+  it('keeps its vote while the others are a majority', () => {
+    assert.equal(stop({}), 'keepVotes');
+  });
+
+  it('gives its vote to a spare node that catches up within two seconds', () => {
+    assert.equal(stop({ alive: [A, B, C, D] }), 'addLearner d');
+    assert.equal(stop(spare), 'wait');
+    assert.equal(stop({ ...spare, caughtUp: [D] }), 'exchange +d -b');
+    assert.equal(stop(spare, { waitingForMs: 2_000 }), 'keepVotes');
+  });
+
+  it('keeps its vote during a pause, unless the quorum needs the spare node', () => {
+    assert.equal(stop({ ...spare, caughtUp: [D], isPaused: true }), 'keepVotes');
+    assert.equal(stop({ ...spare, ...thirdDown, caughtUp: [D], isPaused: true }), 'exchange +d -b');
+  });
+
+  it('shrinks an undeclared cluster that would lose its quorum, beginning with the voter that is down', () => {
+    assert.equal(stop(thirdDown), 'remove c, shrinking');
+    assert.equal(stop({ voters: [A, B], alive: [A, B] }), 'remove b, shrinking');
+  });
+
+  it('does not shrink a cluster below its minimum, or by a step that would not restore the quorum', () => {
+    assert.equal(stop({ ...thirdDown, votersMin: 3 }), 'keepVotes');
+    assert.equal(stop({ ...thirdDown, votersMin: 2 }), 'keepVotes');
+  });
+
+  it('waits while it is not known whether another voter runs, and while the leader is stopping too', () => {
+    assert.equal(stop({ presence: (one) => (one === C ? 'unknown' : 'running') }), 'wait');
+    assert.equal(stop({ presence: (one) => (one === A ? 'stopped' : 'running') }), 'wait');
+    assert.equal(stop({ presence: () => 'stopped' }), 'keepVotes');
+  });
+
+  it('is removed if it was the only voter and has promoted a successor', () => {
+    assert.equal(stop({ voters: [A, B], alive: [A, B], votersMin: 2 }, { hasSuccessor: true }), 'remove b');
+  });
+});
+
 describe('in any situation', () => {
   const names = fc.subarray([A, B, C, D, E, F]);
 
@@ -295,6 +388,7 @@ describe('in any situation', () => {
           caughtUp: learners,
           absent,
           retiring: new Set(retiring),
+          excluded: new Set(retiring),
           isNewCluster,
           evenSince: NOW - 100_000,
         });
@@ -323,5 +417,18 @@ describe('in any situation', () => {
         assert.equal(configuration.voters.length, most % 2 === 1 ? most : most - 1);
       }),
     );
+  });
+});
+
+describe('learners that have failed', () => {
+  it('do not keep living nodes from becoming learners', () => {
+    const scene = { learners: [B, D], alive: [A, B, C], absent: { [D]: 1 } };
+    assert.deepEqual(change(scene), { kind: 'addLearner', member: C });
+  });
+
+  it('are removed early only when a living node needs their place', () => {
+    const scene = { learners: [B, C, D, E], absent: { [B]: 1, [C]: 1, [D]: 1, [E]: 1 } };
+    assert.equal(change(scene), undefined);
+    assert.deepEqual(change({ ...scene, alive: [A, F] }), { kind: 'remove', member: B });
   });
 });

@@ -33,6 +33,37 @@ describe('a graceful stop', () => {
     assert.deepEqual(leaving.evaluate({ ...facts, mustRetire: false }, 300), ['release', 'leaveGossip']);
   });
 
+  it('gives up on shards and vote within 1,050 ms when stand-ins can restore the quorum', () => {
+    const [leaving, hurried] = [newLeave(), { ...BUSY, isHurried: true }];
+    assert.deepEqual(leaving.evaluate(hurried, 0), ['drain']);
+    assert.equal(leaving.nextDeadline(), 650);
+    assert.deepEqual(leaving.evaluate(hurried, 650), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(hurried, 900), ['askToRetire']);
+    assert.equal(leaving.nextDeadline(), 1_050);
+    assert.deepEqual(leaving.evaluate(hurried, 1_050), ['release', 'leaveGossip']);
+    assert.ok(leaving.nextDeadline() > 1_050);
+  });
+
+  it('waits only briefly for a missing leader, and longer again once there is one', () => {
+    const leaderless = { ...BUSY, leaderlessUntil: 750 };
+    const [orphan, rescued] = [newLeave(), newLeave()];
+    for (const leaving of [orphan, rescued]) assert.deepEqual(leaving.evaluate(leaderless, 0), ['drain']);
+    assert.equal(orphan.nextDeadline(), 750);
+    assert.deepEqual(orphan.evaluate(leaderless, 750), ['release', 'leaveGossip']);
+    assert.deepEqual(rescued.evaluate(BUSY, 750), []);
+    assert.equal(rescued.nextDeadline(), 1_500);
+  });
+
+  it('asks again before the regular retry when that is worthwhile, but only once', () => {
+    const [leaving, drained] = [newLeave(), { ...BUSY, mustDrain: false, askAgainAt: 100 }];
+    assert.deepEqual(leaving.evaluate(drained, 0), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 1), []);
+    assert.equal(leaving.nextDeadline(), 100);
+    assert.deepEqual(leaving.evaluate(drained, 100), ['askToRetire']);
+    assert.deepEqual(leaving.evaluate(drained, 101), []);
+    assert.equal(leaving.nextDeadline(), 350);
+  });
+
   it('gives shards away, then the vote, then the lease, then gossip', () => {
     const leaving = newLeave();
     assert.deepEqual(leaving.evaluate(BUSY, 0), ['drain']);

@@ -9,6 +9,7 @@ import { decodeMessage, encodeMessage } from '../../../../src/servers/etcd/codec
 import { createGateway } from '../../../../src/servers/etcd/http/gateway.ts';
 import { unary } from '../../../../src/servers/etcd/service.ts';
 import type { GrpcMethod } from '../../../../src/servers/grpc/grpc-call.ts';
+import { failTest } from '../../../fake-failures.ts';
 
 const GRANT = '/etcdserverpb.Lease/LeaseGrant';
 const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
@@ -44,7 +45,7 @@ before(async () => {
   const page = async (): Promise<{ status: number; contentType: string; body: string }> => ({
     ...{ status: 200, contentType: 'text/plain', body: 'well\n' },
   });
-  server = createGateway({ methods, pages: new Map([['/health', page]]) });
+  server = createGateway({ methods, pages: new Map([['/health', page]]), reportFailure: failTest });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -73,7 +74,7 @@ test('a message in JSON, with both kinds of names, numbers as texts, and nothing
 test('wrong input is answered with what is wrong', async () => {
   const wrong: readonly (readonly [unknown, RegExp])[] = [
     [{ key: '' }, /key is not provided/],
-    [{ key: 5 }, /key: 5 is not a text in base64/],
+    [{ key: 5 }, /key: 5 is not a base64 string/],
     [{ key: 'YQ' }, /illegal base64 data at input byte 0/],
     [{ key: text('a'), lease: '1.5' }, /lease: \\"1.5\\" is not a whole number/],
     [{ key: text('a'), lease: '9223372036854775808' }, /is not a whole number from -9223372036854775808/],
@@ -109,7 +110,7 @@ test('a page of a browser cannot write', async () => {
   for (const origin of ['http://example.com', 'null', url]) {
     const [status, answer] = await post('/v3/kv/put', put, { Origin: origin, 'Content-Type': 'text/plain' });
     assert.equal(status, 403);
-    assert.match(answer, /pages of browsers/);
+    assert.match(answer, /browser pages/);
   }
 });
 

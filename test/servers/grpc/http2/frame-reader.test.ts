@@ -33,6 +33,9 @@ describe('frames', () => {
   });
 
   it('that are too large are refused by their header', () => {
-    assert.throws(() => readerOf([]).read(Buffer.from('004001000000000001', 'hex')), /a frame of 16385 bytes/);
+    assert.throws(
+      () => readerOf([]).read(Buffer.from('004001000000000001', 'hex')),
+      /invalid frame size of 16385 bytes/,
+    );
   });
 });

@@ -58,22 +58,22 @@ describe('header blocks', () => {
     decode(decoder, '4001 6201 32'); // b: 2, kept
     assert.deepEqual(decode(decoder, 'be bf'), ['b: 2', 'a: 1']);
     assert.deepEqual(decode(decoder, '3f09 be'), ['b: 2']); // room for 40 bytes: one field
-    assert.throws(() => decode(decoder, 'bf'), /outside the tables/);
+    assert.throws(() => decode(decoder, 'bf'), /out of range/);
     const large = `40 01 63 7f a1 1e ${'78'.repeat(4_000)}`; // c: 4,000 bytes, larger than the table
     decode(decoder, large);
-    assert.throws(() => decode(decoder, 'be'), /outside the tables/);
+    assert.throws(() => decode(decoder, 'be'), /out of range/);
   });
 
   it('end the connection when they break the code', () => {
-    assert.match(refused('80'), /^9 .*outside the tables/);
-    assert.match(refused('ffff ffff ffff ff'), /^9 .*integer without end/);
-    assert.match(refused('ff'), /^9 .*integer without end/);
+    assert.match(refused('80'), /^9 .*out of range/);
+    assert.match(refused('ffff ffff ffff ff'), /^9 .*integer is truncated or too large/);
+    assert.match(refused('ff'), /^9 .*integer is truncated or too large/);
     assert.match(refused('82 3f00'), /^9 .*after the first field/);
-    assert.match(refused('3fe2 1f'), /^9 .*above the allowed one/);
-    assert.match(refused('00'), /^9 .*text is missing/);
-    assert.match(refused('0005 6161'), /^9 .*cut off/);
-    assert.match(refused('0001 6184 ffff ffff'), /^9 .*wrong code/);
-    assert.match(refused('0001 6181 00'), /^9 .*wrong code/);
+    assert.match(refused('3fe2 1f'), /^9 .*exceeds the limit/);
+    assert.match(refused('00'), /^9 .*string is missing/);
+    assert.match(refused('0005 6161'), /^9 .*truncated/);
+    assert.match(refused('0001 6184 ffff ffff'), /^9 .*invalid Huffman encoding/);
+    assert.match(refused('0001 6181 00'), /^9 .*invalid Huffman encoding/);
   });
 
   it('end the connection when few bytes stand for many', () => {

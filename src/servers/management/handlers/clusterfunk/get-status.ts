@@ -65,7 +65,7 @@ async function counts(
 }
 
 function notReady(view: NodeView): NotOperationalError {
-  return new NotOperationalError(`node ${view.id} is ${view.state}, not yet or no longer part of the cluster`);
+  return new NotOperationalError(`node ${view.id} is ${view.state}, so it is not currently part of the cluster`);
 }
 
 /** As text: a Unix time in nanoseconds exceeds the safe integers. */

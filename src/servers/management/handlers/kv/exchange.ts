@@ -14,12 +14,24 @@ import { requestOf } from '../../kv-requests.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { askKv } from '../../guarded-kv.ts';
 import { whileAllowed } from '../../method-rights.ts';
-import { statusResponse } from '../../status.ts';
+import { INTERNAL_ERROR, statusResponse } from '../../status.ts';
 import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
+import { contained } from '../../../../model/contained-failures.ts';
+import { InvalidRequestError } from '../../errors.ts';
+import type { KvOperationResult } from '../../../../gen/funk/v1/KvOperationResult.ts';
+import { REQUEST_BYTES_MAX } from '../../grpc-options.ts';
 
 const METHOD = 'funk.v1.Kv/Exchange';
 /** The most unanswered requests of one stream. */
 const OPEN_MAX = 2_048;
+/** Real requests are larger than 16 bytes, so no more fit into a message. Refusing millions of empty ones one by one would stall the node. */
+const ASKS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
+/** Created once, since an error with its stack costs more than a request. */
+const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
+/** Responses share a message up to about this size. Messages are encoded one at a time, as the client reads them. */
+const SHARED_BYTES_MAX = 1024 * 1024;
+/** An estimate of the fields around a response, or around a key and its value. */
+const OVERHEAD_BYTES = 32;
 
 type Call = ServerDuplexStream<KvExchangeRequest__Output, KvExchangeResponse>;
 
@@ -48,19 +60,27 @@ class Exchange {
   #isOver = false;
   /** The client sends no more requests. */
   #isHalfClosed = false;
+  /** The stream ends with this error once its open requests are answered. */
+  #cutBy: Error | undefined;
+  readonly #flushSafely: () => void;
 
   constructor(context: HandlerContext, call: Call, leave: () => void) {
     this.#context = context;
     this.#call = call;
     this.#caller = context.access.lasting(callerOf(call, call.metadata, context.identity));
     this.#leave = leave;
+    const fail = (): unknown => call.emit('error', INTERNAL_ERROR);
+    this.#flushSafely = contained(context.reportFailure, METHOD, () => this.#flush(), fail);
   }
 
   begin(): void {
     const call = this.#call;
     this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#cut(error));
     call.on('data', (message: KvExchangeRequest__Output) => {
-      for (const ask of message.asks) this.#ask(ask);
+      if (this.#isOver || this.#cutBy !== undefined) return;
+      if (message.asks.length > ASKS_PER_MESSAGE_MAX)
+        this.#cut(new InvalidRequestError(`a message may hold at most ${ASKS_PER_MESSAGE_MAX} requests`));
+      else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
     });
     call.on('drain', () => call.resume());
     call.on('end', () => {
@@ -71,16 +91,19 @@ class Exchange {
     call.on('error', () => this.#finish('CANCELLED'));
   }
 
-  #ask(ask: KvAsk__Output): void {
+  /** `position` is the index of the request in its message. */
+  #ask(ask: KvAsk__Output, position: number): void {
     this.#open += 1;
+    if (this.#open > OPEN_MAX || position >= OPEN_MAX) {
+      this.#answer({ ...BUSY, id: ask.id });
+      return;
+    }
     try {
-      if (this.#open > OPEN_MAX) throw new BusyError(`${OPEN_MAX} requests of this stream are not answered`);
       const request = requestOf(ask);
       const options = ask.leaderWaitMs === 0 ? {} : { leaderWaitMs: ask.leaderWaitMs };
-      askKv(this.#context, this.#caller, request, options).then(
-        (done) => this.#answer({ ...answerOf(request, done), id: ask.id }),
-        (error: unknown) => this.#refuse(ask.id, error),
-      );
+      askKv(this.#context, this.#caller, request, options)
+        .then((done) => this.#answer({ ...answerOf(request, done), id: ask.id }))
+        .catch((error: unknown) => this.#refuse(ask.id, error));
     } catch (error) {
       this.#refuse(ask.id, error);
     }
@@ -95,28 +118,33 @@ class Exchange {
     this.#open -= 1;
     if (this.#isOver) return;
     this.#answers.push(answer);
-    if (this.#answers.length === 1) queueMicrotask(() => this.#flush());
+    if (this.#answers.length === 1) queueMicrotask(this.#flushSafely);
   }
 
   #flush(): void {
     if (this.#isOver) return;
     const answers = this.#answers;
     this.#answers = [];
-    if (!this.#call.write({ answers })) this.#call.pause();
+    for (const message of splitBySize(answers)) if (!this.#call.write({ answers: message })) this.#call.pause();
     this.#endWhenAnswered();
   }
 
   #endWhenAnswered(): void {
-    if (!this.#isHalfClosed || this.#open > 0 || this.#answers.length > 0 || this.#isOver) return;
-    this.#finish('OK');
-    this.#call.end();
+    if (this.#open > 0 || this.#answers.length > 0 || this.#isOver) return;
+    if (this.#cutBy !== undefined) {
+      const response = statusResponse(this.#cutBy);
+      this.#finish(status[response.code ?? status.UNKNOWN] ?? 'UNKNOWN');
+      this.#call.emit('error', response);
+    } else if (this.#isHalfClosed) {
+      this.#finish('OK');
+      this.#call.end();
+    }
   }
 
-  /** The user was deleted. */
+  /** Ends the stream with the status of an error. Clients take that status for a refusal, so writes in progress are answered first. */
   #cut(error: Error): void {
-    const response = statusResponse(error);
-    this.#finish(status[response.code ?? status.UNKNOWN] ?? 'UNKNOWN');
-    this.#call.emit('error', response);
+    this.#cutBy ??= error;
+    this.#endWhenAnswered();
   }
 
   #finish(code: string): void {
@@ -126,4 +154,28 @@ class Exchange {
     this.#leave();
     this.#context.counts.add(METHOD, code);
   }
+}
+
+/** A large response gets a message of its own, so that responses that are each within the limit of a message cannot exceed it together. */
+function splitBySize(answers: readonly KvTold[]): KvTold[][] {
+  const messages: KvTold[][] = [];
+  let bytesLeft = 0;
+  for (const answer of answers) {
+    const bytes = (answer.txn?.results ?? [answer]).reduce(
+      (sum: number, part) => sum + estimateBytes(part),
+      OVERHEAD_BYTES,
+    );
+    if (messages.length === 0 || bytes > bytesLeft) {
+      messages.push([]);
+      bytesLeft = SHARED_BYTES_MAX;
+    }
+    messages.at(-1)?.push(answer);
+    bytesLeft -= bytes;
+  }
+  return messages;
+}
+
+function estimateBytes({ range, delete: deleted, put }: KvOperationResult): number {
+  const pairs = range?.kvs ?? deleted?.prevKvs ?? (put?.prevKv ? [put.prevKv] : []);
+  return pairs.reduce((sum, { key, value }) => sum + OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0), 0);
 }

@@ -26,6 +26,6 @@ async function drained(call: BackupCall, signal: AbortSignal): Promise<void> {
     await once(call, 'drain', { signal: AbortSignal.any([signal, timeout]) });
   } catch (error) {
     signal.throwIfAborted();
-    throw timeout.aborted ? new StreamLimitError('the caller does not read what it asked for') : error;
+    throw timeout.aborted ? new StreamLimitError('the client is not reading the backup stream') : error;
   }
 }

@@ -11,7 +11,9 @@ export async function forceLeave(
 ): Promise<ForceLeaveResponse> {
   const { name: node, prune } = request;
   if (!handle.view().members.some(({ name }) => name === node))
-    throw new InvalidRequestError(node === '' ? 'the request names no member' : `gossip knows no member ${node}`);
+    throw new InvalidRequestError(
+      node === '' ? 'the request does not specify a member' : `${node} is not a known gossip member`,
+    );
   const outcome = await handle.gossip({ kind: 'forceLeave', node, prune }, { signal });
   if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
   return { nodeId: handle.view().id };

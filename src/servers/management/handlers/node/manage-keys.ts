@@ -17,12 +17,12 @@ export async function manageKeys(
 ): Promise<ManageKeysResponse> {
   const { handle } = context;
   const operation = OPERATIONS.find((known) => known === call.request.operation);
-  if (operation === undefined) throw new InvalidRequestError(`the operation is one of ${OPERATIONS.join(', ')}`);
+  if (operation === undefined) throw new InvalidRequestError(`the operation must be one of ${OPERATIONS.join(', ')}`);
   const { key, relayFactor } = call.request;
   const request = { kind: 'keys', operation, relayFactor, ...(key === '' ? {} : { key }) } as const;
   const outcome = await handle.gossip(request, { signal: call.signal });
   if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
-  if (outcome.kind !== 'keys') throw new RefusedError('the node manages no keys');
+  if (outcome.kind !== 'keys') throw new RefusedError('this node does not manage gossip keys');
   const { members, responses, failures, messages, keys, primaryKeys } = outcome;
   const counts = (of: ReadonlyMap<string, number>): { key: string; members: number }[] =>
     [...of].map(([name, count]) => ({ key: name, members: count }));

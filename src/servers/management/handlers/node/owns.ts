@@ -10,7 +10,7 @@ export function owns(context: HandlerContext, call: UnaryCall<OwnsRequest__Outpu
   const { shard } = call.request;
   const count = handle.view().shardMap?.shardCount;
   if (count !== undefined && shard >= count) {
-    throw new InvalidRequestError(`shard ${shard} does not exist: there are ${count}, counted from 0`);
+    throw new InvalidRequestError(`shard ${shard} does not exist: there are ${count} shards, numbered from 0`);
   }
   const ownership = count === undefined ? undefined : handle.owns(shard as ShardId);
   // Read after `owns`, which may have found that the lease has expired.

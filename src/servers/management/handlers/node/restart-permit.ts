@@ -23,7 +23,7 @@ export function takeRestartPermit(
   return atLeader(context, complete, protos.node.TakeRestartPermit, async (): Promise<TakeRestartPermitResponse> => {
     // A permit for a node that does not exist would block all others until its lease ends.
     if (!handle.view().members.some(({ name }) => name === node))
-      throw new InvalidRequestError(`gossip knows no node ${node}`);
+      throw new InvalidRequestError(`${node} is not a known gossip member`);
     await handle.ask('takePermit', { holder, node, leaseMs }, call);
     return { leaderId: handle.view().id, holder, nodeId: node };
   });

@@ -11,9 +11,9 @@ export async function roundTrip(
 ): Promise<RoundTripResponse> {
   const { from } = request;
   // Not checked as a node id: Serf agents may have any name.
-  if (from === '') throw new InvalidRequestError('the request names no member');
+  if (from === '') throw new InvalidRequestError('the request does not specify a member');
   const to = request.to === '' ? handle.view().id : request.to;
   const outcome = await handle.gossip({ kind: 'roundTrip', from, to }, { signal });
   if (outcome.kind === 'roundTrip') return { from, to, seconds: outcome.seconds };
-  throw new RefusedError(outcome.kind === 'refused' ? outcome.reason : 'the node estimates no round trips');
+  throw new RefusedError(outcome.kind === 'refused' ? outcome.reason : 'this node does not estimate round-trip times');
 }

@@ -13,6 +13,7 @@ import type { StreamRegistry } from '../../stream-registry.ts';
 import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
 import { statusResponse } from '../../status.ts';
 import { WatchState, type MapFormat } from '../../watch-state.ts';
+import { contained } from '../../../../model/contained-failures.ts';
 
 const METHOD = 'funk.v1.Node/Watch';
 /** Some changes of the view come without an event: it is polled. */
@@ -35,14 +36,14 @@ export function watch(
   limits: WatchLimits = {},
 ): handleServerStreamingCall<WatchRequest__Output, WatchResponse> {
   return (call) => {
+    const { access } = context;
+    const caller = access.lasting(callerOf(call, call.metadata, context.identity));
     const watcher = new Watcher(context, call, limits.stalledMsMax ?? STALLED_MS_MAX);
     const leave = streams.enter({ end: () => watcher.end(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
       failStream(context, { method: METHOD, call, error: streamLimit() });
       return;
     }
-    const { access } = context;
-    const caller = access.lasting(callerOf(call, call.metadata, context.identity));
     const forget = whileAllowed(access, caller, METHOD, (error) => watcher.end(error));
     watcher.run(() => {
       forget();
@@ -84,7 +85,10 @@ class Watcher {
       this.#schedule();
       if (event.kind === 'stopped') this.#endWith(event.reason);
     });
-    const timer = setInterval(() => this.#poll(), POLL_MS);
+    const timer = setInterval(
+      contained(this.#context.reportFailure, METHOD, () => this.#poll()),
+      POLL_MS,
+    );
     timer.unref();
     this.#cleanUp = () => {
       unsubscribe();
@@ -126,7 +130,7 @@ class Watcher {
     const now = performance.now();
     if (this.#blockedSince !== undefined) {
       if (now - this.#blockedSince > this.#stalledMsMax)
-        this.end(new StreamLimitError('the client does not read what it watches'));
+        this.end(new StreamLimitError('the client is not reading the watch stream'));
       return;
     }
     if (this.#context.handle.view() !== this.#shown) this.#flush();

@@ -7,7 +7,7 @@ import { CALL_BOUND_MS, type UnaryHandler } from '../../rpc.ts';
 
 export const reload: UnaryHandler<ReloadRequest__Output, ReloadResponse> = (context, call) =>
   atNode(context, call, { method: context.protos.operations.Reload, boundMs: CALL_BOUND_MS }, async () => {
-    if (context.reload === undefined) throw new RefusedError('this node cannot read its settings again: restart it');
+    if (context.reload === undefined) throw new RefusedError('this node cannot reload its settings: restart it');
     const { changed, needsRestart, refused } = await context.reload();
     return {
       nodeId: context.handle.view().id,

@@ -24,11 +24,12 @@ export function exchangeAuthority(
 ): Promise<ExchangeAuthorityResponse> {
   const { handle, store, identity, issuer, protos } = context;
   if (store === undefined || identity === undefined || issuer === undefined)
-    throw new RefusedError('this cluster is not secured, and has no authority: see "funknode --secure"');
+    throw new RefusedError('this cluster is not secured, so it has no CA: see "funknode --secure"');
   const { domain } = identity.material;
   if (domain === undefined)
     throw new RefusedError(
-      'an authority of your own signs the certificates of this cluster: put the new one beside it into the file of --ca-file on all nodes, then exchange their certificates, then take the old one out',
+      "this cluster's certificates are signed by your own CA: add the new CA to the --ca-file " +
+        'on all nodes, then replace their certificates, then remove the old CA',
     );
   return atLeader(context, call, protos.security.ExchangeAuthority, async () => {
     const { exchange } = await readAuth(store);
@@ -57,9 +58,7 @@ async function step(
   }
   const { phase, next } = exchange;
   if (wanted !== '' && wanted !== fingerprintOf(next))
-    throw new RefusedError(
-      'another exchange of the authority has begun meanwhile: repeat the command to go on with it',
-    );
+    throw new RefusedError('another CA rotation has started in the meantime: run the command again to continue it');
   const { waitingFor } = progress(parts, exchange);
   if (phase === 'trusting' && isLost(parts, exchange)) return answer(parts, await begin(parts));
   if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return answer(parts, exchange);
@@ -84,7 +83,7 @@ function isLost(parts: Parts, exchange: AuthorityExchange): boolean {
 async function begin({ store, issuer, domain, view }: Parts): Promise<AuthorityExchange> {
   const { authority: former } = issuer;
   if (former === undefined || issuer.prepareAuthority === undefined)
-    throw new RefusedError('the leader has no key of the authority');
+    throw new RefusedError('the leader does not have the CA key');
   const next = createAuthority(domain, new SystemClock().wall(), former);
   // Before the others hear of it: they ask for its key then.
   // Agents of Serf could not read the next key for gossip.

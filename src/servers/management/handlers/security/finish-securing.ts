@@ -16,7 +16,8 @@ export async function finishSecuring(
     await access.settle(caller);
     if (!access.standingOf(caller).rights.includes('admin'))
       throw new RefusedError(
-        'you would be locked out: show the credential of an admin, such as the one that the first node has left in ~/.config/funkctl of its user',
+        'you would be locked out: present an admin credential, such as the one that ' +
+          "the first node wrote to its user's ~/.config/funkctl",
       );
   }
   await securing.finish(signal);

@@ -24,7 +24,7 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 type Request = IssueCertificateRequest__Output;
 
 const METHOD = `${SECURITY_SERVICE}/IssueCertificate`;
-const MAKE_ANOTHER = 'make another one with "funkctl token create"';
+const MAKE_ANOTHER = 'create a new one with "funkctl token create"';
 
 export async function issueCertificate(
   context: HandlerContext,
@@ -43,14 +43,14 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
   const { access, handle, forwarder, protos, store, identity, issuer } = context;
   const { request } = call;
   if (store === undefined || identity === undefined || issuer === undefined)
-    throw new RefusedError('this cluster is not secured, and issues no certificates');
+    throw new RefusedError('this cluster is not secured, so it does not issue certificates');
   const { material } = identity;
   const { domain } = material;
   if (domain === undefined)
-    throw new RefusedError('an authority of your own signs the certificates of this cluster: take one from there');
+    throw new RefusedError("this cluster's certificates are signed by your own CA: request one from that CA");
   const { authority, clusterName } = issuer;
   if (authority === undefined && request.token === '')
-    throw new RefusedError('only voters renew certificates: ask one of them');
+    throw new RefusedError('only voters renew certificates: send the request to a voter');
   if (authority === undefined)
     return await forwarder.forward(call, handle.view().leader, protos.security.IssueCertificate, request);
   const shown = request.token === '' ? undefined : await tokenOf(store, request.token);
@@ -91,7 +91,7 @@ function refuseOther(request: Request, clusterName: string, clusterId: ClusterId
     );
   if (request.clusterId !== '' && clusterId !== undefined && request.clusterId !== clusterId)
     throw new InvalidRequestError(
-      'the data of the node is that of another cluster: give an empty --data-dir, and it joins as a new node',
+      "the node's data belongs to another cluster: use an empty --data-dir to join as a new node",
     );
 }
 
@@ -110,9 +110,9 @@ async function tokenOf(store: StoreAccess, text: string): Promise<Shown> {
   const token = tokens.find(({ id }) => id === parts.id);
   if (token === undefined || !isRightSecret(parts.secret, token.secretHash))
     throw new BadTokenError(
-      `the cluster does not know this token: it was used, revoked, or has ended; ${MAKE_ANOTHER}`,
+      `the cluster does not know this token: it was used, was revoked, or has expired; ${MAKE_ANOTHER}`,
     );
-  if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has ended; ${MAKE_ANOTHER}`);
+  if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has expired; ${MAKE_ANOTHER}`);
   const { use } = token;
   return { token, user: use.kind === 'login' ? users.find(({ name }) => name === use.user) : undefined, revision };
 }
@@ -125,15 +125,14 @@ async function ownerOf(
   domain: string,
 ): Promise<Identity> {
   if (removed !== undefined) throw new RefusedError(removedText(removed));
-  if (identity?.domain !== domain)
-    throw new BadTokenError('give a token, or show the certificate that is to be renewed');
+  if (identity?.domain !== domain) throw new BadTokenError('provide a token, or present the certificate to be renewed');
   if (identity.kind === 'node') {
     if (!issuer.isRemoved(identity.nodeId)) return identity;
     throw new RefusedError(removedText({ node: identity.nodeId, by: '' }));
   }
   const { users } = await readAuth(store);
   if (users.some((user) => isOfUser(identity, user))) return identity;
-  throw new BadTokenError(`there is no user ${identity.user} any more`);
+  throw new BadTokenError(`user ${identity.user} no longer exists`);
 }
 
 function identityFor(
@@ -145,25 +144,27 @@ function identityFor(
   if (use.kind === 'login') {
     if (nodeId !== '')
       throw new BadTokenError(
-        'this token is for a person, who uses it with "funkctl login"; a node needs one of "funkctl token create"',
+        'this is a user token, for use with "funkctl login"; a node needs a token from "funkctl token create"',
       );
-    if (user === undefined) throw new BadTokenError(`there is no user ${use.user} any more; ${MAKE_ANOTHER}`);
+    if (user === undefined) throw new BadTokenError(`user ${use.user} no longer exists; ${MAKE_ANOTHER}`);
     return { kind: 'user', domain, user: user.name, since: user.since };
   }
   if (nodeId === '')
-    throw new BadTokenError('this token is for a node: "funkctl token create NAME" makes one for a person');
-  if (!isNodeId(nodeId)) throw new InvalidRequestError('a node id has 1 to 64 letters, digits, "-", "." and "_"');
+    throw new BadTokenError('this is a node token: create a user token with "funkctl token create NAME"');
+  if (!isNodeId(nodeId))
+    throw new InvalidRequestError('a node id must consist of 1 to 64 letters, digits, "-", "." and "_"');
   // Else its bearer could take the place of a node that works.
   const namesake = handle.view().members.find(({ name }) => name === nodeId);
   if (namesake?.isRemoved === true)
-    throw new RefusedError(`the node named ${nodeId} that was removed still runs: stop it first`);
+    throw new RefusedError(`the removed node ${nodeId} is still running: stop it first`);
   if (namesake?.status === 'alive')
-    throw new RefusedError(`a node named ${nodeId} is alive in this cluster: give the new one another --node-id`);
+    throw new RefusedError(`a node named ${nodeId} is alive in this cluster: give the new node a different --node-id`);
   const role = (['voter', 'non-voter', 'non-member'] as const).find((kind) => kind === (nodeRole || use.role));
-  if (role === undefined) throw new InvalidRequestError('the role of a node is voter, non-voter or non-member');
+  if (role === undefined) throw new InvalidRequestError("a node's role must be voter, non-voter or non-member");
   if (!mayBe(use.role, role))
     throw new BadTokenError(
-      `this token is for a ${use.role}, and the node is a ${role}: "funkctl token create --node-role ${role}" makes another one`,
+      `this token is for a ${use.role}, but the node is a ${role}: ` +
+        `create a matching token with "funkctl token create --node-role ${role}"`,
     );
   return { kind: 'node', domain, role, nodeId, since: revision };
 }
@@ -174,7 +175,7 @@ async function spend(store: StoreAccess, { id }: AccessToken): Promise<void> {
     await changeAuth(store, { kind: 'deleteToken', id });
   } catch (error) {
     if (error instanceof RefusedError)
-      throw new BadTokenError(`this token was for one use, and is used; ${MAKE_ANOTHER}`);
+      throw new BadTokenError(`this single-use token has already been used; ${MAKE_ANOTHER}`);
     throw error;
   }
 }

@@ -1,6 +1,7 @@
 /** What a role allows, for people. */
 import { binaryText, compareBytes } from '../../../../base/bytes.ts';
 import type { KeyPermission } from '../../../../model/auth.ts';
+import { prefixRange } from '../../../../model/prefix-range.ts';
 
 const ALLOWED: Readonly<Record<KeyPermission['allows'], string>> = {
   read: 'read',
@@ -16,16 +17,8 @@ export function keysText({ allows, key, rangeEnd }: KeyPermission): string {
     const isAll = key.length === 0 || (key.length === 1 && key[0] === 0);
     return `${ALLOWED[allows]} ${isAll ? '*' : `${from}..`}`;
   }
-  const isPrefix = compareBytes(rangeEnd, endOfPrefix(key)) === 0;
+  const isPrefix = compareBytes(rangeEnd, prefixRange(key).rangeEnd) === 0;
   return `${ALLOWED[allows]} ${isPrefix ? `${from}*` : `${from}..${textOf(rangeEnd)}`}`;
-}
-
-/** The first key after all that begin with `key`. */
-export function endOfPrefix(key: Uint8Array): Uint8Array {
-  const at = key.findLastIndex((byte) => byte < 0xff);
-  const end = key.slice(0, at + 1);
-  end[at] = (end[at] ?? 0) + 1;
-  return end;
 }
 
 /** Bytes that are no printable text as `\xff`. */

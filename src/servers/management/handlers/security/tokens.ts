@@ -33,7 +33,7 @@ export async function createToken(
   const { store, identity } = securedParts(context);
   const use = useOf(request, identity);
   const lastsMs = request.lastsMs === 0 ? LASTS_MS : request.lastsMs;
-  if (lastsMs > LASTS_MAX_MS) throw new InvalidRequestError('a token lasts 366 days at most');
+  if (lastsMs > LASTS_MAX_MS) throw new InvalidRequestError('a token can be valid for at most 366 days');
   const auth = await readAuth(store);
   if (use.kind === 'login') await prepareUser(store, auth, { user: use.user, roles: request.roles });
   const now = new SystemClock().wall();
@@ -76,22 +76,22 @@ function securedParts({ store, identity }: HandlerContext): {
   readonly identity: TlsIdentity;
 } {
   if (store !== undefined && identity !== undefined) return { store, identity };
-  throw new RefusedError('this cluster is not secured, and needs no tokens');
+  throw new RefusedError('this cluster is not secured, so it does not use tokens');
 }
 
 function useOf({ nodeRole, user, roles }: Request, { material }: TlsIdentity): AccessToken['use'] {
   if ((nodeRole === '') === (user === ''))
-    throw new InvalidRequestError('a token is for a node role or for a user, one of both');
+    throw new InvalidRequestError('a token must be for either a node role or a user');
   if (user !== '') {
     if (Buffer.byteLength(user) <= USER_BYTES_MAX) return { kind: 'login', user };
-    throw new InvalidRequestError(`the name of a user has ${USER_BYTES_MAX} bytes at most`);
+    throw new InvalidRequestError(`a user name must not exceed ${USER_BYTES_MAX} bytes`);
   }
-  if (roles.length > 0) throw new InvalidRequestError('users have roles; a token for nodes has none');
+  if (roles.length > 0) throw new InvalidRequestError('roles apply to users, not to node tokens');
   const role = NODE_KINDS.find((kind) => kind === nodeRole);
-  if (role === undefined) throw new InvalidRequestError(`the role of a node is one of ${NODE_KINDS.join(', ')}`);
+  if (role === undefined) throw new InvalidRequestError(`a node's role must be one of ${NODE_KINDS.join(', ')}`);
   if (material.domain === undefined)
     throw new RefusedError(
-      'an authority of your own signs the certificates of this cluster: nodes join with one of it',
+      "this cluster's certificates are signed by your own CA: nodes join with a certificate from that CA",
     );
   return { kind: 'join', role };
 }
@@ -104,7 +104,9 @@ async function prepareUser(
 ): Promise<void> {
   if (auth.users.some(({ name }) => name === user)) return await grantRoles(store, auth, { user, roles });
   if (roles.length === 0)
-    throw new InvalidRequestError(`there is no user ${user} yet: say what it may do (funkctl: --right or --role)`);
+    throw new InvalidRequestError(
+      `user ${user} does not exist yet: specify its permissions (funkctl: --permission or --role)`,
+    );
   await addUser(store, auth, { user, roles, passwordHash: '' });
 }
 

@@ -10,10 +10,12 @@ import type { StoreAccess } from '../../../../handle/store-access.ts';
 import { MANAGEMENT_ROLES } from '../../../../model/access.ts';
 import type { AuthChange, AuthView } from '../../../../model/auth.ts';
 import type { KeyRange } from '../../../../model/kv.ts';
+import { prefixRange } from '../../../../model/prefix-range.ts';
 import { AUTH_ERRORS } from '../../../../wire/kv/auth-errors.ts';
 import { InvalidRequestError } from '../../errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
-import { endOfPrefix, keysText } from './keys-text.ts';
+import { keysText } from './keys-text.ts';
+import { shellOperand } from '../../../../model/printed-text.ts';
 
 const NAME_BYTES_MAX = 128;
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
@@ -42,7 +44,7 @@ export async function changeUser(
   const store = storeOf(context);
   checkName('user', user);
   if ((change === 'grant' || change === 'revoke') && roles.length === 0)
-    throw new InvalidRequestError(`say what to ${change}: a role (funkctl: --right or --role)`);
+    throw new InvalidRequestError(`specify a role to ${change} (funkctl: --permission or --role)`);
   switch (change) {
     case 'add': {
       const auth = await readAuth(store);
@@ -64,7 +66,7 @@ export async function changeUser(
       await attempt(store, { kind: 'setPassword', user, passwordHash: await hashOf(context, password) });
       break;
     default:
-      throw new InvalidRequestError('a user is changed by add, delete, grant, revoke or password');
+      throw new InvalidRequestError('a user change must be add, delete, grant, revoke or password');
   }
   return {};
 }
@@ -80,8 +82,8 @@ export async function changeRole(
   if (change === 'add') await attempt(store, { kind: 'addRole', role });
   else if (change === 'delete') await attempt(store, { kind: 'deleteRole', role });
   else if (change === 'revoke') await attempt(store, { kind: 'revokePermission', role, range: rangeOf(request) });
-  else if (change !== 'grant') throw new InvalidRequestError('a role is changed by add, delete, grant or revoke');
-  else if (allowed === undefined) throw new InvalidRequestError('keys are opened for read, write or readWrite');
+  else if (change !== 'grant') throw new InvalidRequestError('a role change must be add, delete, grant or revoke');
+  else if (allowed === undefined) throw new InvalidRequestError('a key permission must be read, write or readWrite');
   else await attempt(store, { kind: 'grantPermission', role, permission: { allows: allowed, ...rangeOf(request) } });
   return {};
 }
@@ -122,7 +124,9 @@ export async function grantRoles(
 function checkRoles(auth: AuthView, roles: readonly string[]): void {
   const unknown = roles.find((role) => !RESERVED.includes(role) && !auth.roles.some(({ name }) => name === role));
   if (unknown !== undefined)
-    throw new RefusedError(`there is no role ${unknown}: create it first (funkctl role add ${unknown})`);
+    throw new RefusedError(
+      `role ${unknown} does not exist: create it first (funkctl role add ${shellOperand(unknown)})`,
+    );
 }
 
 function storeOf({ store }: HandlerContext): StoreAccess {
@@ -131,27 +135,21 @@ function storeOf({ store }: HandlerContext): StoreAccess {
 }
 
 function checkName(what: 'user' | 'role', name: string): void {
-  if (name === '') throw new InvalidRequestError(`name the ${what}`);
+  if (name === '') throw new InvalidRequestError(`the ${what} name is required`);
   if (Buffer.byteLength(name) > NAME_BYTES_MAX)
-    throw new InvalidRequestError(`the name of a ${what} has ${NAME_BYTES_MAX} bytes at most`);
+    throw new InvalidRequestError(`a ${what} name must not exceed ${NAME_BYTES_MAX} bytes`);
 }
 
 async function hashOf({ access }: HandlerContext, password: string): Promise<string> {
   if (password === '') return '';
-  if (access.hash === undefined) throw new RefusedError('this node takes no passwords');
+  if (access.hash === undefined) throw new RefusedError('this node does not accept passwords');
   return await access.hash(password);
 }
 
 function rangeOf({ key, isPrefix }: ChangeRoleRequest__Output): KeyRange {
-  const from = new Uint8Array(key);
-  if (!isPrefix) {
-    if (from.length > 0) return { key: from, rangeEnd: new Uint8Array(0) };
-    throw new InvalidRequestError('name a key, or the prefix of several');
-  }
-  // As etcd writes it: from the first key to the last.
-  return from.length === 0
-    ? { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) }
-    : { key: from, rangeEnd: endOfPrefix(from) };
+  if (isPrefix) return prefixRange(key);
+  if (key.length === 0) throw new InvalidRequestError('specify a key or a prefix');
+  return { key: new Uint8Array(key), rangeEnd: new Uint8Array(0) };
 }
 
 async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
@@ -167,13 +165,13 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
 /** Clients of etcd know refusals by their texts; people need to know whom they concern. */
 function wordsOf(text: string, user: string, role: string): string {
   const words: Readonly<Record<string, string>> = {
-    [AUTH_ERRORS.userExists]: `there is a user ${user} already`,
-    [AUTH_ERRORS.userNotFound]: `there is no user ${user}`,
-    [AUTH_ERRORS.roleExists]: `there is a role ${role} already`,
-    [AUTH_ERRORS.roleNotFound]: `there is no role ${role}`,
+    [AUTH_ERRORS.userExists]: `user ${user} already exists`,
+    [AUTH_ERRORS.userNotFound]: `user ${user} does not exist`,
+    [AUTH_ERRORS.roleExists]: `role ${role} already exists`,
+    [AUTH_ERRORS.roleNotFound]: `role ${role} does not exist`,
     [AUTH_ERRORS.roleNotGranted]: `user ${user} does not have the role ${role}`,
-    [AUTH_ERRORS.permissionNotGranted]: `role ${role} does not open these keys: revoke what was granted, a key or a prefix`,
-    [AUTH_ERRORS.rootIsNeeded]: 'the user root and its role stay: without them nobody could change users',
+    [AUTH_ERRORS.permissionNotGranted]: `role ${role} has no permission for these keys: revoke the same key or prefix that was granted`,
+    [AUTH_ERRORS.rootIsNeeded]: 'the user root and its role cannot be removed: without them, no one could manage users',
   };
   return words[text] ?? text;
 }

@@ -1,0 +1,195 @@
+/**
+ * Keeps the code that V8 compiled from a bundle for the user's next start.
+ *
+ * V8 runs a code cache almost unchecked: it accepts one from another release of Node.js or another architecture, or a damaged one, and then crashes. So a
+ * cache is loaded only if this binary wrote it for this bundle with these flags, its checksum is correct, and no other user could have written it.
+ */
+import type { Stats } from 'node:fs';
+import { createRequire } from 'node:module';
+import type { Script } from 'node:vm';
+
+// `require` is faster than `import` here, which evaluates every lazy export of a built-in module.
+const require: NodeJS.Require = createRequire(import.meta.url);
+const fs = require('node:fs') as typeof import('node:fs');
+const path = require('node:path') as typeof import('node:path');
+const zlib = require('node:zlib') as typeof import('node:zlib');
+
+/** The first line of a cache file, as JSON. V8's data follows. */
+interface Header {
+  readonly key: string;
+  readonly checksum: number;
+  /** The commands whose code the cache holds. */
+  readonly commands: readonly string[];
+}
+
+/** Returns a buffer of at least that size. */
+type Allocate = (bytes: number) => Buffer;
+
+/** A program that keeps running saves its cache after this time: it has started by then, and V8 has not yet discarded the code that only a start needs. */
+const SAVE_AFTER_MS = 3_000;
+const COMMANDS_MAX = 64;
+/** Each installation and each Node.js binary has up to nine files; the oldest are deleted. */
+const FILES_MAX = 48;
+const FILE_BYTES_MAX = 32 * 1024 * 1024;
+const FILE_NAME = /^[a-z-]+-[0-9a-f]+\.cache(?:\.\d+)?$/;
+/** Undefined on Windows, where the access list of the user's profile keeps other users out. */
+const USER: number | undefined = process.geteuid?.();
+
+export class CodeCache {
+  readonly #fileName: string;
+  readonly #key: string;
+  #commands: readonly string[] = [];
+
+  /** `digest` identifies the content of the file `bundle`. */
+  constructor(bundle: string, digest: string) {
+    const { execPath, platform, arch, execArgv, env, version, versions } = process;
+    const setup = JSON.stringify([bundle, execPath, platform, arch, execArgv, env['NODE_OPTIONS']]);
+    // An upgrade in place changes the key and keeps the name, so that the new cache replaces the old one.
+    this.#fileName = `${path.basename(bundle, '.cjs')}-${crc32(Buffer.from(setup)).toString(16)}.cache`;
+    this.#key = [setup, version, versions.v8, describeFile(execPath), describeFile(bundle), digest].join(' ');
+  }
+
+  /** Returns V8's data in a buffer from `allocate`, or undefined if there is no valid cache. */
+  load(allocate: Allocate): Buffer | undefined {
+    for (const directory of cacheDirectories()) {
+      try {
+        const bytes = readPrivateFile(path.join(directory, this.#fileName), allocate);
+        const end = bytes.indexOf('\n');
+        const header = JSON.parse(bytes.toString('utf8', 0, end)) as Header;
+        const data = bytes.subarray(end + 1);
+        if (header.key !== this.#key || header.checksum !== crc32(data)) continue;
+        this.#commands = [...header.commands];
+        return data;
+      } catch {
+        // A missing, unreadable or damaged cache only makes this start slower.
+      }
+    }
+    return undefined;
+  }
+
+  /** V8 compiles functions when they are first called, so the cache is saved after `command` has run, unless it already holds that command's code. */
+  saveLater(script: Script, command: string): void {
+    const isLoaded = script.cachedDataRejected === false;
+    const known = isLoaded ? this.#commands : [];
+    if (known.includes(command) || known.length >= COMMANDS_MAX) return;
+    const onExit = (exitCode: number): void => {
+      // A command that failed may have run little of its code, so its next success saves again.
+      if (exitCode === 0) this.#save(script, [...known, command]);
+      else if (!isLoaded) this.#save(script, known);
+    };
+    process.once('exit', onExit);
+    setTimeout(() => {
+      process.off('exit', onExit);
+      this.#save(script, [...known, command]);
+    }, SAVE_AFTER_MS).unref();
+  }
+
+  #save(script: Script, commands: readonly string[]): void {
+    for (const directory of cacheDirectories()) {
+      try {
+        createPrivateDirectory(directory);
+        replaceFile(path.join(directory, this.#fileName), () => {
+          const data = script.createCachedData();
+          const header: Header = { key: this.#key, checksum: crc32(data), commands };
+          return [`${JSON.stringify(header)}\n`, data];
+        });
+        deleteOldest(directory);
+        return;
+      } catch {
+        // The directory is read-only, full or another user's. The program works without a cache.
+      }
+    }
+  }
+}
+
+/** In order of preference. The temporary directory is for users without a writable home, as in containers. */
+function cacheDirectories(): string[] {
+  const { XDG_CACHE_HOME, HOME, LOCALAPPDATA, TMPDIR, NODE_DISABLE_COMPILE_CACHE } = process.env;
+  if (NODE_DISABLE_COMPILE_CACHE !== undefined) return [];
+  const below = (base: string | undefined, name: string): string[] =>
+    base !== undefined && path.isAbsolute(base) ? [path.join(base, name)] : [];
+  if (USER === undefined) return below(LOCALAPPDATA, 'funknode/code');
+  const [own] = [...below(XDG_CACHE_HOME, 'funknode/code'), ...below(HOME, '.cache/funknode/code')];
+  return [...(own === undefined ? [] : [own]), ...below(TMPDIR ?? '/tmp', `funknode-code-${USER}`)];
+}
+
+/** Changes whenever the file is written or replaced. */
+function describeFile(file: string): string {
+  try {
+    const { size, ino, mtimeMs, ctimeMs } = fs.statSync(file);
+    return `${size} ${ino} ${mtimeMs} ${ctimeMs}`;
+  } catch {
+    // The file was deleted after this process started, so nothing can be known to match it.
+    return `unknown ${process.pid} ${Date.now()}`;
+  }
+}
+
+function isPrivate({ uid, mode }: Stats): boolean {
+  return USER === undefined || (uid === USER && (mode & 0o022) === 0);
+}
+
+function assertPrivateDirectory(directory: string): void {
+  const stats = fs.lstatSync(directory);
+  if (!stats.isDirectory() || !isPrivate(stats)) throw new Error(`${directory} is not a private directory`);
+}
+
+function readPrivateFile(file: string, allocate: Allocate): Buffer {
+  assertPrivateDirectory(path.dirname(file));
+  const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
+  const fd = fs.openSync(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  try {
+    // The open file is checked too, because the directory may have been swapped since it was checked.
+    const stats = fs.fstatSync(fd);
+    if (!stats.isFile() || !isPrivate(stats)) throw new Error(`${file} is not a private file`);
+    if (stats.size > FILE_BYTES_MAX) throw new Error(`${file} is too large for a cache`);
+    const memory = allocate(stats.size);
+    return memory.subarray(0, fs.readSync(fd, memory, 0, stats.size, 0));
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+function createPrivateDirectory(directory: string): void {
+  let existing = directory;
+  while (!fs.existsSync(existing) && existing !== path.dirname(existing)) existing = path.dirname(existing);
+  const { uid, mode } = fs.statSync(existing);
+  const isShared = (mode & 0o1000) !== 0;
+  // With `sudo`, HOME may be another user's, who could not use a `.cache` that belongs to root.
+  if (USER !== undefined && uid !== USER && !isShared) throw new Error(`${existing} belongs to another user`);
+  fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+  assertPrivateDirectory(directory);
+}
+
+/** Readers see the old file or the new one. There is no fsync: the checksum detects what a power failure leaves. */
+function replaceFile(file: string, content: () => readonly (string | Buffer)[]): void {
+  const draft = `${file}.${process.pid}`;
+  fs.rmSync(draft, { force: true });
+  const fd = fs.openSync(draft, 'wx', 0o600);
+  try {
+    try {
+      for (const part of content()) fs.writeFileSync(fd, part);
+    } finally {
+      fs.closeSync(fd);
+    }
+    fs.renameSync(draft, file);
+  } finally {
+    fs.rmSync(draft, { force: true });
+  }
+}
+
+function deleteOldest(directory: string): void {
+  const files = fs
+    .readdirSync(directory)
+    .filter((name) => FILE_NAME.test(name))
+    .map((name) => path.join(directory, name))
+    .map((file) => ({ file, writtenMs: fs.lstatSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
+    .sort((a, b) => b.writtenMs - a.writtenMs);
+  for (const { file } of files.slice(FILES_MAX)) fs.rmSync(file, { force: true });
+}
+
+function crc32(bytes: Buffer): number {
+  if (typeof zlib.crc32 === 'function') return zlib.crc32(bytes);
+  // Before Node.js 20.15, only the trailer of gzip provides it.
+  const gzip = zlib.gzipSync(bytes, { level: 0, chunkSize: bytes.length + 65_536 });
+  return gzip.readUInt32LE(gzip.length - 8);
+}

@@ -1,0 +1,93 @@
+/** `funkctl certificate rotate-ca`: another certificate authority for the cluster, step by step, each when all living nodes are ready. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CallRefusedError, type ManagementClient, UnreachableError } from '../../../src/client.ts';
+import { withNode } from '../connection.ts';
+import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
+import type { GlobalOptions } from '../options.ts';
+import { printable, printJson, printLine } from '../output.ts';
+
+type Answer = Awaited<ReturnType<ManagementClient['exchangeAuthority']>>;
+
+const ASK_EVERY_MS = 300;
+/** For each phase. Nodes need a second. */
+const PATIENCE_MS = 60_000;
+const PASSING: readonly string[] = [
+  'FUNK_NO_LEADER',
+  'FUNK_NOT_LEADER',
+  'FUNK_LEADER_UNREACHABLE',
+  'FUNK_OUTCOME_UNKNOWN',
+];
+const DONE: Readonly<Record<string, string>> = {
+  trusting: 'All nodes trust both CAs.',
+  signing: 'All nodes have a certificate from the new CA.',
+  ended: 'The old CA is no longer trusted. Users who have not renewed their credential must log in again.',
+};
+const NOT_DONE: Readonly<Record<string, string>> = {
+  trusting: 'do not trust the new CA yet',
+  signing: 'have no certificate from the new CA yet',
+  ended: 'still trust the old CA',
+};
+const LATER: readonly string[] = [
+  'Users and programs still have credentials from the old CA, which remains trusted. funkctl renews a credential when it is used; run "funkctl certificate DIR" to renew exported files.',
+  'When all credentials are renewed, remove the old CA: funkctl certificate rotate-ca --drop-old',
+];
+
+/** Each step has a connection of its own, which renews the credential of who runs this. */
+export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptions): Promise<void> {
+  const say = (text: string): void => {
+    if (!options.json) printLine(text);
+  };
+  let answer = await step({}, options);
+  for (let since = Date.now(); !isOver(answer, dropsFormer); ) {
+    const { phase, exchange, waitingFor } = answer;
+    if (waitingFor.length > 0 && Date.now() - since > PATIENCE_MS) throw notReady(answer);
+    if (waitingFor.length > 0) await sleep(ASK_EVERY_MS);
+    // The credential must be of the new authority before the former one ends.
+    else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
+    const next = await step({ exchange, dropsFormer: dropsFormer && phase === 'signing' }, options);
+    if (next.phase !== phase) {
+      say(DONE[phase] ?? phase);
+      since = Date.now();
+    }
+    answer = next;
+  }
+  if (options.json) return printJson(answer);
+  say(DONE[answer.phase] ?? answer.phase);
+  if (answer.away.length > 0) say(`These nodes are down and will need a token to rejoin: ${names(answer.away)}`);
+  if (answer.phase === 'signing') for (const line of LATER) say(line);
+}
+
+function isOver({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
+  return waitingFor.length === 0 && phase === (dropsFormer ? 'ended' : 'signing');
+}
+
+/** Repeated while the cluster elects a leader: a step that was done already changes nothing. */
+async function step(
+  given: Parameters<ManagementClient['exchangeAuthority']>[0],
+  options: GlobalOptions,
+): Promise<Answer> {
+  const hasBegun = given?.exchange !== undefined;
+  for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {
+    try {
+      return await withNode(options, (client) => client.exchangeAuthority(given));
+    } catch (error) {
+      const isPassing =
+        error instanceof CallRefusedError
+          ? PASSING.includes(error.reason)
+          : error instanceof UnreachableError && hasBegun;
+      if (!isPassing || Date.now() > until) throw error;
+    }
+  }
+}
+
+function notReady({ phase, waitingFor }: Answer): ExitError {
+  const what = `these nodes ${NOT_DONE[phase] ?? ''} (see their logs): ${names(waitingFor)}`;
+  return new ExitError(
+    EXIT_REFUSED,
+    `${what}. Wait, or stop or remove them, then repeat this command to continue; no progress is lost`,
+  );
+}
+
+function names(nodes: readonly string[]): string {
+  return nodes.map(printable).join(', ');
+}

@@ -1,0 +1,77 @@
+/**
+ * Finds the process that `--signal-upgrade` may signal. The pid in a lock file is not enough: it is valid only in the PID namespace of the process
+ * that wrote it, and that process may be an application or an offline command, which SIGUSR2 would kill.
+ */
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { constants } from 'node:os';
+
+export type UpgradeTarget = { readonly pid: number } | { readonly problem: string };
+
+/** The link that npm installs, or the file that it points to. */
+const PROGRAM = /(?:^|\/)funknode(?:\/(?:start|main)\.js)?$/;
+const ELSEWHERE =
+  'its process is not visible from here: run this command in the same container as the node, and as the same user';
+
+/** `recordedPid` is the pid in `lockFile`, whose lock is held. */
+export function findUpgradeTarget(lockFile: string, recordedPid: number): UpgradeTarget {
+  if (process.platform !== 'linux') {
+    // Other systems have no PID namespaces.
+    const command = execFileSync('ps', ['-ww', '-o', 'command=', '-p', String(recordedPid)], { encoding: 'utf8' });
+    return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
+  }
+  // The pids in /proc are not this process's if /proc was mounted for an outer namespace.
+  if (pidsOf('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
+  const pid = readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .find((name) => pidsOf(name).at(-1) === recordedPid && hasOpen(name, lockFile));
+  if (pid === undefined) return { problem: ELSEWHERE };
+  return (
+    programProblem(Number(pid), readProc(pid, 'cmdline').split('\0')) ?? handlerProblem(pid) ?? { pid: Number(pid) }
+  );
+}
+
+function programProblem(pid: number, [executable = '', ...words]: readonly string[]): UpgradeTarget | undefined {
+  const script = words.find((word) => !word.startsWith('-')) ?? '';
+  if (PROGRAM.test(script) || PROGRAM.test(executable)) return undefined;
+  return { problem: `process ${pid} is not the funknode program; restart an application that embeds a node yourself` };
+}
+
+function handlerProblem(pid: string): UpgradeTarget | undefined {
+  const caught = BigInt(`0x${statusField(pid, 'SigCgt') ?? '0'}`);
+  if (((caught >> BigInt(constants.signals.SIGUSR2 - 1)) & 1n) === 1n) return undefined;
+  return {
+    problem: `process ${pid} does not accept the request now: it is starting, has already been asked, or is an offline command`,
+  };
+}
+
+/** The pids of a process, from the namespace of /proc inwards to its own. Empty if the process has exited. */
+function pidsOf(pid: string): readonly number[] {
+  return (statusField(pid, 'NSpid') ?? statusField(pid, 'Pid'))?.split(/\s+/).map(Number) ?? [];
+}
+
+function statusField(pid: string, name: string): string | undefined {
+  return new RegExp(`^${name}:\\s*(.*)$`, 'm').exec(readProc(pid, 'status'))?.[1];
+}
+
+function hasOpen(pid: string, path: string): boolean {
+  const wanted = statSync(path, { bigint: true });
+  const isWanted = (fd: string): boolean => {
+    const found = unlessGone(() => statSync(`/proc/${pid}/fd/${fd}`, { bigint: true }));
+    return found?.dev === wanted.dev && found.ino === wanted.ino;
+  };
+  return unlessGone(() => readdirSync(`/proc/${pid}/fd`))?.some(isWanted) === true;
+}
+
+function readProc(pid: string, name: string): string {
+  return unlessGone(() => readFileSync(`/proc/${pid}/${name}`, 'utf8')) ?? '';
+}
+
+/** Returns undefined if the process or its descriptor is gone, or belongs to another user. */
+function unlessGone<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Parses the YAML files that users write into trees in which aliases and merge keys are resolved, and every value keeps its position and spelling.
+ * Error messages never quote the file, because a secret that needs quotes is the usual cause.
+ */
+import { createRequire } from 'node:module';
+import type { CST, Document, Node, ParsedNode, YAMLError, YAMLMap } from 'yaml';
+
+type Yaml = typeof import('yaml');
+
+interface Placed {
+  /** Such as `node.yaml:4:13`. */
+  readonly place: string;
+}
+
+export interface YamlScalar extends Placed {
+  readonly kind: 'scalar';
+  readonly value: string | bigint | number | boolean | null;
+  /** As written, without quotes. Empty where nothing follows a colon. */
+  readonly source: string;
+}
+
+export interface YamlList extends Placed {
+  readonly kind: 'list';
+  readonly items: readonly YamlValue[];
+}
+
+export interface YamlMap extends Placed {
+  readonly kind: 'map';
+  readonly entries: ReadonlyMap<string, YamlValue>;
+}
+
+export type YamlValue = YamlScalar | YamlList | YamlMap;
+
+/** One document of a file. Each problem and warning begins with its position. */
+export type YamlDocument =
+  | { readonly root: YamlValue; readonly warnings: readonly string[] }
+  | { readonly problems: readonly string[] };
+
+const DEPTH_MAX = 100;
+/** Limits what the aliases of a file add, in characters, so that a small file cannot expand to gigabytes. */
+const ALIASED_SIZE_MAX = 4 << 20;
+const PROBLEMS_MAX = 20;
+const UNUSUAL_BLANK = /[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/;
+
+/** `path` is used in positions. Empty documents are omitted. */
+export function parseYaml(text: string, path: string): readonly YamlDocument[] {
+  // Loaded only where there is a file.
+  const yaml = createRequire(import.meta.url)('yaml') as Yaml;
+  const lineCounter = new yaml.LineCounter();
+  const placeAt = (offset: number): string => {
+    const { line, col } = lineCounter.linePos(offset);
+    return `${path}:${line}:${col}`;
+  };
+  const builder = new TreeBuilder(yaml, placeAt);
+  // The library's check for duplicate keys takes quadratic time, and its merge keys apply only when it builds plain objects.
+  const options = { intAsBigInt: true, uniqueKeys: false, merge: false };
+  try {
+    const composer = new yaml.Composer(options);
+    const tokens = new yaml.Parser(lineCounter.addNewLine).parse(text);
+    const documents = [...composer.compose(withoutSurplusErrors(tokens))];
+    const streamErrors = documents.length === 0 ? composer.streamInfo().errors : [];
+    if (streamErrors.length > 0)
+      return [{ problems: streamErrors.slice(0, PROBLEMS_MAX).map((error) => describe(error, placeAt)) }];
+    return documents.flatMap((document): YamlDocument[] => {
+      const problems = syntaxProblems(document, text, placeAt);
+      const built = problems.length > 0 ? { problems } : builder.build(document);
+      return 'root' in built && built.root.kind === 'scalar' && built.root.value === null ? [] : [built];
+    });
+  } catch (error) {
+    if (error instanceof RangeError) return [{ problems: [`${path}: the values are nested too deeply`] }];
+    throw error;
+  }
+}
+
+/** After a syntax error, every further token may be one too. Creating an `Error` for each would block a reloading node for seconds. */
+function* withoutSurplusErrors(tokens: Iterable<CST.Token>): Generator<CST.Token> {
+  let errors = 0;
+  for (const token of tokens) {
+    if (token.type === 'document') errors = 0;
+    if (token.type === 'error') errors += 1;
+    if (token.type !== 'error' || errors <= PROBLEMS_MAX) yield token;
+  }
+}
+
+function syntaxProblems(document: Document.Parsed, text: string, placeAt: (offset: number) => string): string[] {
+  const errors = [...document.errors, ...document.warnings].slice(0, PROBLEMS_MAX);
+  if (errors.length === 0) return [];
+  const [start, , end] = document.range;
+  // YAML treats such a space as a letter, and reports the error somewhere else.
+  const blank = UNUSUAL_BLANK.exec(text.slice(start, end));
+  if (blank === null) return errors.map((error) => describe(error, placeAt));
+  return [
+    `${placeAt(start + blank.index)}: this is a special whitespace character, often copied from web pages: replace it with a normal space`,
+  ];
+}
+
+function describe({ code, message, pos }: YAMLError, placeAt: (offset: number) => string): string {
+  const place = placeAt(Math.max(pos[0], 0));
+  if (code === 'MULTILINE_IMPLICIT_KEY') return `${place}: expected "name: value"`;
+  if (code === 'TAG_RESOLVE_FAILED') return `${place}: unknown YAML tag; quote a value that begins with "!"`;
+  if (code === 'RESOURCE_EXHAUSTION') return `${place}: the values are nested too deeply`;
+  // The library quotes the offending text after a colon.
+  return `${place}: ${message.split(/\n|(?<=\w): /)[0]}`;
+}
+
+class YamlProblem extends Error {}
+
+interface Anchored {
+  readonly value: YamlValue;
+  readonly size: number;
+  readonly height: number;
+  isUsed: boolean;
+}
+
+class TreeBuilder {
+  readonly #yaml: Yaml;
+  readonly #placeAt: (offset: number) => string;
+  /** An anchor maps to undefined while its value is being built. */
+  #anchors = new Map<string, Anchored | undefined>();
+  /** The approximate length of everything built so far, if it were written without aliases. */
+  #size = 0;
+  #aliasedSize = 0;
+  /** The greatest depth reached below the current value. */
+  #deepest = 0;
+
+  constructor(yaml: Yaml, placeAt: (offset: number) => string) {
+    this.#yaml = yaml;
+    this.#placeAt = placeAt;
+  }
+
+  build({ contents, range }: Document.Parsed): YamlDocument {
+    this.#anchors = new Map();
+    try {
+      const root = this.#value(contents, this.#placeAt(range[0]), 0);
+      const unused = [...this.#anchors.values()].filter((one) => one?.isUsed === false && one.value.kind === 'scalar');
+      const warnings = unused.map(
+        (one) =>
+          `${one?.value.place}: the YAML anchor before this value is not used; if "&" begins the value, quote it`,
+      );
+      return { root, warnings: warnings.slice(0, PROBLEMS_MAX) };
+    } catch (error) {
+      if (error instanceof YamlProblem) return { problems: [error.message] };
+      throw error;
+    }
+  }
+
+  /** `near` is the position to use for a missing node. */
+  #value(node: ParsedNode | null, near: string, depth: number): YamlValue {
+    if (node === null) return { kind: 'scalar', value: null, source: '', place: near };
+    const offset = (node as Node).range?.[0];
+    const place = offset === undefined ? near : this.#placeAt(offset);
+    if (this.#yaml.isAlias(node)) return this.#alias(node.source, place, depth);
+    const [sizeBefore, deepestBefore, { anchor }] = [this.#size, this.#deepest, node];
+    this.#deepest = 0;
+    this.#grow(1, depth, place);
+    if (anchor !== undefined) this.#anchors.set(anchor, undefined);
+    const value = this.#content(node, place, depth);
+    if (anchor !== undefined) {
+      if (value.kind === 'scalar' && value.value === null && value.source === '')
+        throw new YamlProblem(`${place}: this YAML anchor has no value; quote a value that begins with "&"`);
+      this.#anchors.set(anchor, { value, size: this.#size - sizeBefore, height: this.#deepest - depth, isUsed: false });
+    }
+    this.#deepest = Math.max(this.#deepest, deepestBefore);
+    return value;
+  }
+
+  #alias(name: string, place: string, depth: number): YamlValue {
+    const anchored = this.#anchors.get(name);
+    if (anchored === undefined)
+      throw new YamlProblem(
+        this.#anchors.has(name)
+          ? `${place}: this YAML alias is inside the value that it refers to`
+          : `${place}: this YAML alias has no anchor before it; quote a value that begins with "*"`,
+      );
+    anchored.isUsed = true;
+    this.#aliasedSize += anchored.size;
+    if (this.#aliasedSize > ALIASED_SIZE_MAX)
+      throw new YamlProblem(`${place}: the YAML aliases expand to more than ${ALIASED_SIZE_MAX} characters`);
+    this.#grow(anchored.size, depth + anchored.height, place);
+    return { ...anchored.value, place };
+  }
+
+  #grow(size: number, depth: number, place: string): void {
+    if (depth > DEPTH_MAX) throw new YamlProblem(`${place}: the values are nested more than ${DEPTH_MAX} levels deep`);
+    this.#size += size;
+    this.#deepest = Math.max(this.#deepest, depth);
+  }
+
+  #content(node: ParsedNode, place: string, depth: number): YamlValue {
+    if (this.#yaml.isMap(node)) return { kind: 'map', entries: this.#entries(node, place, depth), place };
+    if (this.#yaml.isSeq(node))
+      return { kind: 'list', items: node.items.map((item) => this.#value(item, place, depth + 1)), place };
+    // The items of `!!omap` and `!!pairs` are pairs, which are not nodes.
+    if (!this.#yaml.isScalar(node)) throw new YamlProblem(`${place}: expected a value, a list or a map`);
+    const { value, source } = node;
+    this.#size += source.length;
+    const isPlain = value === null || ['string', 'bigint', 'number', 'boolean'].includes(typeof value);
+    // Timestamps and binary values stay text.
+    return { kind: 'scalar', value: isPlain ? (value as YamlScalar['value']) : source, source, place };
+  }
+
+  /** As YAML 1.1 defines `<<`: the map's own keys win over merged ones, and an earlier merged map wins over a later one. */
+  #entries({ items }: YAMLMap.Parsed, near: string, depth: number): Map<string, YamlValue> {
+    const entries = new Map<string, YamlValue>();
+    const ownNames = new Set<string>();
+    for (const pair of items) {
+      const key = this.#value(pair.key, near, depth + 1);
+      if (key.kind !== 'scalar')
+        throw new YamlProblem(`${key.place}: expected a name; quote a value that begins with "{" or "["`);
+      const value = this.#value(pair.value, key.place, depth + 1);
+      const name = typeof key.value === 'boolean' ? String(key.value) : key.source;
+      if (name === '<<' && this.#yaml.isScalar(pair.key) && pair.key.type === 'PLAIN') {
+        for (const [merged, held] of mergedEntries(value)) if (!entries.has(merged)) entries.set(merged, held);
+        continue;
+      }
+      if (ownNames.has(name)) throw new YamlProblem(`${key.place}: Map keys must be unique`);
+      ownNames.add(name);
+      entries.set(name, value);
+    }
+    return entries;
+  }
+}
+
+function mergedEntries(value: YamlValue): readonly (readonly [string, YamlValue])[] {
+  return (value.kind === 'list' ? value.items : [value]).flatMap((map) => {
+    if (map.kind !== 'map') throw new YamlProblem(`${map.place}: "<<" requires a map or a list of maps`);
+    return [...map.entries];
+  });
+}

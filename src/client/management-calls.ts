@@ -1,0 +1,87 @@
+/** The gRPC side of the management client: connecting, reading streams, and converting errors. */
+import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
+import type { Endpoint } from '../model/endpoint.ts';
+import { connected, ConnectionFailedError } from '../servers/management/channel-ready.ts';
+import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline, keepaliveOptions } from '../servers/management/grpc-options.ts';
+import { FUNK_CODE_KEY } from '../servers/management/status.ts';
+import type { CallableMethod } from '../servers/management/unary-call.ts';
+import { ClientConnection } from './client-connection.ts';
+import { CallRefusedError, TimedOutError, UnreachableError } from './client-errors.ts';
+import { type ConnectOptions, shownMetadata } from './client-options.ts';
+import { credentialProblem } from './credential-problem.ts';
+
+export async function openConnection(endpoint: Endpoint, options: ConnectOptions): Promise<ClientConnection> {
+  options.signal?.throwIfAborted();
+  const { credentials, timeoutMs = 10_000 } = options;
+  const connection = new ClientConnection(endpoint, {
+    ...CHANNEL_OPTIONS,
+    ...(options.keepalive && keepaliveOptions(options.keepalive)),
+    credentials,
+    timeoutMs,
+  });
+  const deadline = earlierDeadline(deadlineIn(timeoutMs), deadlineIn(options.connectTimeoutMs ?? 3_000));
+  const onAbort = (): void => connection.close();
+  options.signal?.addEventListener('abort', onAbort, { once: true });
+  try {
+    await connected(connection.client, deadline);
+  } catch (error) {
+    connection.close();
+    options.signal?.throwIfAborted();
+    const hasFailed = error instanceof ConnectionFailedError;
+    const problem = hasFailed ? await credentialProblem(endpoint, connection.credentials) : undefined;
+    throw problem ?? new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
+  } finally {
+    options.signal?.removeEventListener('abort', onAbort);
+  }
+  return connection;
+}
+
+export async function* readStream<Request, Response>(
+  connection: ClientConnection,
+  { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
+  request: Request,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Response, void, undefined> {
+  signal?.throwIfAborted();
+  const { client } = connection;
+  const stream = client.makeServerStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    request,
+    shownMetadata(connection.credentials),
+  );
+  // Leaving the loop cancels the call, which then emits an error that nobody reads.
+  stream.on('error', () => undefined);
+  const onAbort = (): void => stream.cancel();
+  signal?.addEventListener('abort', onAbort, { once: true });
+  try {
+    for await (const message of stream) yield message as Response;
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw toClientError(error as ServiceError, connection.address);
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+    stream.cancel();
+  }
+}
+
+export function toClientError(error: ServiceError, address: string): Error {
+  const reason = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
+  switch (error.code) {
+    case grpcStatus.DEADLINE_EXCEEDED:
+      return new TimedOutError(reason === '' ? `${address} did not respond in time` : error.details);
+    case grpcStatus.UNAVAILABLE:
+      if (reason === '') return new UnreachableError(`the connection to ${address} was lost: ${error.details}`);
+      if (reason === 'FUNK_STOPPED') return new UnreachableError(`${address}: ${error.details}`);
+      break;
+    case grpcStatus.UNIMPLEMENTED:
+      return new CallRefusedError({
+        message: `${address} is not a funknode, or runs an older version`,
+        status: 'UNIMPLEMENTED',
+        reason,
+      });
+    default:
+  }
+  return new CallRefusedError({ message: error.details, status: grpcStatus[error.code] ?? 'UNKNOWN', reason });
+}

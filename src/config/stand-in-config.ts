@@ -1,0 +1,55 @@
+/** Which nodes may run stand-ins (`node/stand-ins.ts`), and the settings of a stand-in. */
+import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
+import { TAG_STAND_IN } from '../model/tags.ts';
+import { declaredVotersMin } from './founding-options.ts';
+import type { EndpointConfig, NodeConfig } from './node-config.ts';
+
+/** Stand-ins end with a shrink, so they need a cluster that may shrink. A directory that the user named has no known siblings. */
+export function mayRunStandIns(config: NodeConfig): boolean {
+  const hasDefaultDirectory = config.kind === 'voter' && !config.inMemory && config.dataDir === undefined;
+  return hasDefaultDirectory && config.etcd === undefined && config.autoJoin && (declaredVotersMin(config) ?? 1) <= 1;
+}
+
+export interface StandInPlace {
+  readonly dataDir: string;
+  /** The node that runs the stand-in, and its gossip address. */
+  readonly hostId: string;
+  readonly hostGossip: Endpoint;
+}
+
+/** A stand-in shares its host's timing, keys and interface. It only votes: it has no shards, clients or handlers, and never creates a cluster. */
+export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }: StandInPlace): NodeConfig {
+  const endpoints = Object.entries(host.endpoints).map(([name, endpoint]) => [name, onFreePort(endpoint)]);
+  return {
+    ...host,
+    dataDir,
+    walDir: undefined,
+    nodeId: undefined,
+    join: [formatEndpoint(hostGossip)],
+    zeroconf: false,
+    bootstrap: false,
+    bootstrapExpect: undefined,
+    initialClusterState: 'existing',
+    secure: false,
+    token: undefined,
+    // Other nodes forward management calls to the leader, which a stand-in may become.
+    doors: new Set(['serf', 'raft', 'liveness', 'management']),
+    endpoints: Object.fromEntries(endpoints) as NodeConfig['endpoints'],
+    tags: new Map([[TAG_STAND_IN, hostId]]),
+    wantsShards: false,
+    restartGraceMs: 0,
+    leaderPriority: -100,
+    appCheck: undefined,
+    deployment: undefined,
+    eventHandlers: [],
+    serfRpc: undefined,
+    serfDiscover: undefined,
+    snapshot: undefined,
+  };
+}
+
+/** The default ports stay free for the nodes that return. */
+function onFreePort(endpoint: EndpointConfig): EndpointConfig {
+  const { bind, advertise } = endpoint;
+  return { ...endpoint, bind: { ...bind, port: 0 }, advertise: { ...advertise, port: 0 }, isPortSet: false };
+}

@@ -1,0 +1,44 @@
+/**
+ * The leader's checks of a write before it enters the log. Replicas cannot make these checks when they apply an entry: they must reach the same state as
+ * replicas of older versions, which have no such limits.
+ */
+import { DecodeError } from '../../../base/errors.ts';
+import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
+import { problemOfAuthChange } from '../../../wire/kv/auth-checks.ts';
+import { decodeKvItem, isPlainPut, type KvItem } from '../../../wire/kv/batch.ts';
+import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';
+import type { Kv, ResultLimits } from '../../kv/kv.ts';
+import { invalid, refused } from './pending-requests.ts';
+
+/** A put with `ignoreValue` is a few bytes in the log, but copies a value of any size into the history of every replica. */
+const SHARE_OF_COPY: number = KV_REQUEST_BYTES_MAX / KV_RESULT_BYTES_MAX;
+
+/** Returns the refusal of an encoded write, or else its cost as a fraction of the limits, estimated from the applied state. */
+export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): KvAnswer | number {
+  if (isPlainPut(encoded)) return 0;
+  let item: KvItem;
+  try {
+    item = decodeKvItem(encoded);
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    // Every replica would stop at this entry, and again at every start.
+    return invalid(`the request is malformed: ${error.message}`);
+  }
+  if (item.kind === 'auth') {
+    const problem = problemOfAuthChange(item.change);
+    return problem === undefined ? 0 : invalid(problem);
+  }
+  if (item.kind === 'grantLease' && kv.leaseCount >= limits.keysMax)
+    return invalid(`etcdserver: too many leases: the limit is ${limits.keysMax}`);
+  if (item.kind !== 'mutate' && item.kind !== 'store') return 0;
+  const budget = kv.estimate(item, limits);
+  if (budget.isExceeded) return refused('TOO_LARGE', budget.problem);
+  return limits.shareOf(budget) + (item.kind === 'store' ? countCopies(item.operation) * SHARE_OF_COPY : 0);
+}
+
+function countCopies(operation: StoreOperation): number {
+  if (operation.kind !== 'txn') return Number(operation.kind === 'put' && operation.ignoreValue === true);
+  const countIn = (branch: readonly StoreOperation[]): number =>
+    branch.reduce((sum, part) => sum + countCopies(part), 0);
+  return Math.max(countIn(operation.success), countIn(operation.failure));
+}

@@ -1,0 +1,73 @@
+/**
+ * Small numbers in the replicated state. Each is stored as the exclusion of a member that does not exist, such as `min-voters.3@0000000000000000`.
+ * Every released version applies such entries and keeps them in snapshots, so they need no feature gate and do not prevent a rollback.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import { type DataId, type LogIndex, type MemberId, memberId, type NodeId, type Term } from '../../../model/ids.ts';
+import { encodeCommand } from '../../../wire/command/command.ts';
+import type { ClusterContext } from '../context.ts';
+import type { ClusterEffect } from '../messages.ts';
+
+/**
+ * `min-voters`: the declared minimum. `shrunk-from`: the number of voters before graceful stops reduced it. `all-read`: the highest feature that every
+ * member of the Raft group was last seen to read.
+ */
+export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read';
+
+/** Larger numbers are recorded as this one. */
+const VALUE_MAX = 15;
+
+const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
+  'min-voters': listMembers('min-voters'),
+  'shrunk-from': listMembers('shrunk-from'),
+  'all-read': listMembers('all-read'),
+};
+const ALL_MEMBERS: ReadonlySet<MemberId> = new Set(Object.values(MEMBERS).flat());
+
+export function isNumberRecord(member: MemberId): boolean {
+  return ALL_MEMBERS.has(member);
+}
+
+/** The members that may stand for a record. */
+export function recordMembers(name: RecordName): readonly MemberId[] {
+  return MEMBERS[name];
+}
+
+export class NumberRecords {
+  readonly #context: ClusterContext;
+  /** The end of the log after this leader last wrote a record. */
+  #written: { readonly term: Term; readonly index: LogIndex } | undefined;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** What this leader wrote last is not applied yet. */
+  get isWriting(): boolean {
+    const { raft, state } = this.#context.ownMember.replica;
+    return this.#written !== undefined && this.#written.term === raft?.term && state.appliedIndex < this.#written.index;
+  }
+
+  /** 0 when there is no such record. */
+  read(name: RecordName): number {
+    const { state } = this.#context.ownMember.replica;
+    return MEMBERS[name].findLastIndex((member) => state.isExcluded(member)) + 1;
+  }
+
+  /** On the leader; 0 deletes the record. The new value comes first, so the record never reads as missing in between. */
+  write(name: RecordName, value: number, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica } = this.#context.ownMember;
+    const wanted = MEMBERS[name][Math.min(value, VALUE_MAX) - 1];
+    const outdated = MEMBERS[name].filter((member) => member !== wanted && replica.state.isExcluded(member));
+    const commands = [
+      ...(wanted === undefined ? [] : [encodeCommand({ kind: 'exclude', member: wanted })]),
+      ...outdated.map((member) => encodeCommand({ kind: 'include', member })),
+    ];
+    replica.propose(commands, now, effects);
+    this.#written = replica.raft && { term: replica.raft.term, index: replica.raft.lastIndex };
+  }
+}
+
+function listMembers(name: RecordName): MemberId[] {
+  return Array.from({ length: VALUE_MAX }, (_, i) => memberId(`${name}.${i + 1}` as NodeId, '0'.repeat(16) as DataId));
+}

@@ -1,0 +1,96 @@
+/**
+ * The declared minimum number of voters, and the number that the cluster had before graceful stops shrank it. The leader records both in the log, and every
+ * node reports a shrink (raft.md 9.6).
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { ClusterContext } from '../context.ts';
+import { warn } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+import type { NumberRecords } from '../replica/number-records.ts';
+
+export class ClusterSize {
+  readonly #context: ClusterContext;
+  /** The number of voters in the last warning about a shrink. */
+  #reported: number | undefined;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Only an operator may reduce the voters below this number; 0 if no size was declared. A declaration applies before it is committed. */
+  get votersMin(): number {
+    return Math.max(this.#records.read('min-voters'), this.#highestDeclared());
+  }
+
+  /** What the log says; 0 if no size was declared. */
+  get agreedVotersMin(): number {
+    return this.#records.read('min-voters');
+  }
+
+  /** The number of voters before the cluster shrank; 0 if it did not, or has grown back. */
+  get shrunkFrom(): number {
+    const before = this.#records.read('shrunk-from');
+    return before > this.#context.ownMember.replica.configuration.voters.length ? before : 0;
+  }
+
+  /** On the leader: brings the records up to date. */
+  updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const declared = this.#highestDeclared();
+    const agreed = this.agreedVotersMin;
+    if (declared > agreed || (declared < agreed && this.#haveAllVotersDeclared()))
+      this.#records.write('min-voters', declared, now, effects);
+    if (this.shrunkFrom === 0 && this.#records.read('shrunk-from') > 0)
+      this.#records.write('shrunk-from', 0, now, effects);
+  }
+
+  /** On the leader, before it removes a voter to keep the quorum. */
+  recordShrink(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { voters } = this.#context.ownMember.replica.state.configuration;
+    if (voters.length > this.#records.read('shrunk-from'))
+      this.#records.write('shrunk-from', voters.length, now, effects);
+  }
+
+  /** On the leader, before it excludes a member: the list of exclusions is bounded, and drops its oldest entry. */
+  refreshRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.agreedVotersMin > 0) this.#records.write('min-voters', this.agreedVotersMin, now, effects);
+  }
+
+  /** Warns once about each shrink, when it is complete. */
+  evaluate(effects: ClusterEffect[]): void {
+    const { shrunkFrom } = this;
+    if (shrunkFrom === 0) this.#reported = undefined;
+    const { configuration, state } = this.#context.ownMember.replica;
+    const count = state.configuration.voters.length;
+    const isComplete = count % 2 === 1 && count === configuration.voters.length;
+    if (shrunkFrom === 0 || !isComplete || count >= (this.#reported ?? shrunkFrom)) return;
+    this.#reported = count;
+    const risk = count === 1 ? ', so writes are now stored on one disk only' : '';
+    warn(
+      `the cluster shrank from ${shrunkFrom} voters to ${count} to keep its quorum while nodes were stopped${risk}. It grows again when nodes return; set --min-voters to prevent this`,
+      effects,
+    );
+  }
+
+  #highestDeclared(): number {
+    const { peers, ownMember, config } = this.#context;
+    let highest = config.votersMin ?? 0;
+    for (const { isAlive, kind, clusterId, member, votersMin } of peers.all()) {
+      if (votersMin <= highest || !isAlive || kind !== 'voter' || clusterId !== ownMember.replica.clusterId) continue;
+      if (!ownMember.replica.state.isExcluded(member)) highest = votersMin;
+    }
+    return highest;
+  }
+
+  /** Lowering the minimum takes the consent of every voter: a node without the option, or one that is down, has not given it. */
+  #haveAllVotersDeclared(): boolean {
+    const { peers, ownMember } = this.#context;
+    return ownMember.replica.configuration.voters.every((voter) => {
+      const peer = peers.peer(voter);
+      return peer?.isAlive === true && peer.votersMin > 0;
+    });
+  }
+
+  get #records(): NumberRecords {
+    return this.#context.ownMember.records;
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * What a leader does about voters that are stopping gracefully, as a pure function of what it knows (raft.md 9.6). A stopping voter keeps its vote. There
+ * are two exceptions: a spare node takes the vote over, or the stop would cost the quorum and the cluster is allowed to shrink.
+ */
+import type { MemberId } from '../../../model/ids.ts';
+import type { MembershipChange } from '../../raft/messages.ts';
+import { type AutopilotInput, readyLearners, spareToAdd } from './autopilot-plan.ts';
+
+/** How long a stopping voter waits for a spare node to catch up. */
+const TAKEOVER_MS = 2_000;
+
+/** A voter that waits for the leader's decision before it stops. */
+export interface StoppingVoter {
+  readonly member: MemberId;
+  readonly waitingForMs: number;
+  /** It was the only voter, and promoted another node in order to hand its vote over. */
+  readonly hasSuccessor: boolean;
+}
+
+export type StopPlan =
+  /** `shrinks`: the change leaves the cluster with fewer voters than it had before the stop. */
+  | { readonly kind: 'change'; readonly change: MembershipChange; readonly shrinks: boolean }
+  /** The stopping voters may go, and keep their votes. */
+  | { readonly kind: 'keepVotes' }
+  | { readonly kind: 'wait' };
+
+const KEEP_VOTES: StopPlan = { kind: 'keepVotes' };
+const WAIT: StopPlan = { kind: 'wait' };
+
+export function planStops(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan {
+  const { voters, votersOutgoing } = input.configuration;
+  if (votersOutgoing.length > 0) return WAIT;
+  const waiting = stopping.map(({ member }) => member);
+  const others = voters.filter((voter) => !waiting.includes(voter));
+  const running = others.filter((voter) => input.presence(voter) === 'running');
+  const keepsQuorum = running.length > voters.length / 2;
+  const handedOver = voters.length === 2 ? stopping.find(({ hasSuccessor }) => hasSuccessor) : undefined;
+  if (handedOver !== undefined && running.length === 1)
+    return { kind: 'change', change: { kind: 'remove', member: handedOver.member }, shrinks: false };
+  const takeover = input.isPaused && keepsQuorum ? undefined : planTakeover(input, stopping);
+  if (takeover !== undefined) return takeover;
+  if (keepsQuorum || voters.length <= input.votersMin) return KEEP_VOTES;
+  const stopped = others.filter((voter) => input.presence(voter) === 'stopped');
+  const remaining = others.length - stopped.length;
+  // The most voters of which the remaining ones are a majority.
+  if (2 * remaining - 1 < Math.max(1, input.votersMin)) return KEEP_VOTES;
+  // A voter that is only slow must not cause a shrink. A leader that stops as well leaves the decision to its successor.
+  if (remaining > voters.length / 2 || input.presence(input.self) !== 'running') return WAIT;
+  const [member] = [...stopped, ...waiting];
+  return member === undefined ? KEEP_VOTES : { kind: 'change', change: { kind: 'remove', member }, shrinks: true };
+}
+
+/** Undefined when no spare node can take a vote over in time. */
+function planTakeover(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
+  const voter = stopping.find(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
+  if (voter === undefined || !input.isAutoJoin) return undefined;
+  const [ready] = readyLearners(input);
+  if (ready !== undefined)
+    return { kind: 'change', change: { kind: 'exchange', promote: [ready], remove: [voter.member] }, shrinks: false };
+  const { learners } = input.configuration;
+  if (input.candidates.some(({ member }) => learners.includes(member) && !input.retiring.has(member))) return WAIT;
+  const spare = spareToAdd(input);
+  return spare && { kind: 'change', change: { kind: 'addLearner', member: spare }, shrinks: false };
+}

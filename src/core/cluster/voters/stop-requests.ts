@@ -1,0 +1,69 @@
+/** On the leader: members of the Raft group that have announced a graceful stop. Each repeats its request until it gets a response. */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MemberId } from '../../../model/ids.ts';
+import type { ClusterEffect } from '../messages.ts';
+import type { StoppingVoter } from './stop-plan.ts';
+
+/** A request that was not repeated for this long is dropped: its node has given up, or was killed. */
+const REPEATED_WITHIN_MS = 1_000;
+/**
+ * A member counts as stopping for this long after its last request: by then gossip reports that it is leaving. Not longer, because a node that was restarted
+ * meanwhile may be the only one that can lead.
+ */
+const REMEMBERED_MS = 2_500;
+
+export type StopDecision = 'removed' | 'voteKept';
+export type RespondToStop = (decision: StopDecision, effects: ClusterEffect[]) => void;
+
+interface StopRequest {
+  readonly since: MonotonicMs;
+  readonly repeatedAt: MonotonicMs;
+  readonly hasSuccessor: boolean;
+  /** Undefined once the member has its response. */
+  respond: RespondToStop | undefined;
+}
+
+export class StopRequests {
+  readonly #requests: Map<MemberId, StopRequest> = new Map();
+
+  add(member: MemberId, request: Pick<StopRequest, 'hasSuccessor' | 'respond'>, now: MonotonicMs): void {
+    const before = this.#requests.get(member);
+    this.#requests.set(member, { ...request, since: before?.respond ? before.since : now, repeatedAt: now });
+  }
+
+  /** Members that wait for a response, or did a moment ago. */
+  members(): MemberId[] {
+    return [...this.#requests.keys()];
+  }
+
+  isWaiting(member: MemberId): boolean {
+    return this.#requests.get(member)?.respond !== undefined;
+  }
+
+  waiting(now: MonotonicMs): StoppingVoter[] {
+    return [...this.#requests]
+      .filter(([, { respond }]) => respond !== undefined)
+      .map(([member, { since, hasSuccessor }]) => ({ member, waitingForMs: now - since, hasSuccessor }));
+  }
+
+  respond(member: MemberId, decision: StopDecision, effects: ClusterEffect[]): void {
+    const request = this.#requests.get(member);
+    if (request === undefined) return;
+    request.respond?.(decision, effects);
+    request.respond = undefined;
+  }
+
+  /** Leadership is lost: the members repeat their requests to the next leader. */
+  dropResponses(): void {
+    for (const request of this.#requests.values()) request.respond = undefined;
+  }
+
+  expire(alive: ReadonlySet<MemberId>, now: MonotonicMs): void {
+    for (const [member, request] of this.#requests) {
+      const silentMs = now - request.repeatedAt;
+      if (silentMs >= REPEATED_WITHIN_MS) request.respond = undefined;
+      if (request.respond === undefined && (silentMs >= REMEMBERED_MS || !alive.has(member)))
+        this.#requests.delete(member);
+    }
+  }
+}

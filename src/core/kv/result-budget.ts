@@ -1,0 +1,98 @@
+/**
+ * Limits on the results of requests. A small request can ask for a huge result, so each result is measured before it is built. The limits are local to a
+ * node: they decide what a caller receives, and never what a write does to the replicated state.
+ */
+import type { StoreOperation } from '../../model/kv.ts';
+import { KV_RESULT_BYTES_MAX, KV_SCANNED_KEYS_MAX } from '../../wire/kv/limits.ts';
+import { resultLimitText } from '../../wire/kv/store-errors.ts';
+
+export interface ResultSize {
+  /** Key-value pairs in the result. */
+  readonly keys: number;
+  /** Their size, counted as the quota counts it. */
+  readonly bytes: number;
+  /** Keys that are examined to produce the result. */
+  readonly scanned: number;
+}
+
+/** The limit where no caller waits for a result. */
+export const NO_RESULT: ResultSize = { keys: 0, bytes: 0, scanned: 0 };
+/** Every reply that a session can keep (`sessions.ts`) fits this limit, so all replicas build such a reply. */
+export const SESSION_RESULT: ResultSize = { keys: 128, bytes: 8_192, scanned: Number.POSITIVE_INFINITY };
+const DEFAULT_KEYS_MAX = 1_000_000;
+
+/** Counts the result of one request against a limit. */
+export class ResultBudget {
+  readonly #limit: ResultSize;
+  keys = 0;
+  bytes = 0;
+  scanned = 0;
+
+  constructor(limit: ResultSize) {
+    this.#limit = limit;
+  }
+
+  get isExceeded(): boolean {
+    const limit = this.#limit;
+    return this.keys > limit.keys || this.bytes > limit.bytes || this.scanned > limit.scanned;
+  }
+
+  get keysLeft(): number {
+    return this.#limit.keys - this.keys;
+  }
+
+  get scansLeft(): number {
+    return this.#limit.scanned - this.scanned;
+  }
+
+  /** Names the exceeded limit and the remedy. */
+  get problem(): string {
+    const { keys, bytes, scanned } = this.#limit;
+    if (this.keys > keys) return resultLimitText(`return more than ${keys} keys`);
+    return resultLimitText(this.bytes > bytes ? `return more than ${bytes} bytes` : `scan more than ${scanned} keys`);
+  }
+
+  /** Counts pairs of the result. Returns false if the limit is exceeded. */
+  add(keys: number, bytes: number): boolean {
+    this.keys += keys;
+    this.bytes += bytes;
+    return !this.isExceeded;
+  }
+
+  /** Counts keys that are examined. Returns false if the limit is exceeded. */
+  scan(keys: number): boolean {
+    this.scanned += keys;
+    return !this.isExceeded;
+  }
+}
+
+/** The limits of one node, and how much it has built since the last {@link reset}. */
+export class ResultLimits {
+  readonly keysMax: number;
+  /** The sum of {@link shareOf} over all results. */
+  load = 0;
+
+  constructor(keysMax: number = DEFAULT_KEYS_MAX) {
+    this.keysMax = Math.max(keysMax, SESSION_RESULT.keys);
+  }
+
+  /** A single operation returns each key at most once, so only a transaction needs a limit in bytes. */
+  budgetFor(kind: StoreOperation['kind'], storeBytes: number): ResultBudget {
+    const bytes = kind === 'txn' ? Math.max(KV_RESULT_BYTES_MAX, storeBytes) : Number.POSITIVE_INFINITY;
+    return new ResultBudget({ keys: this.keysMax, bytes, scanned: KV_SCANNED_KEYS_MAX });
+  }
+
+  /** Returns the size of a result as a fraction of the limits. */
+  shareOf({ keys, bytes, scanned }: ResultSize): number {
+    return Math.max(keys / this.keysMax, bytes / KV_RESULT_BYTES_MAX, scanned / KV_SCANNED_KEYS_MAX);
+  }
+
+  /** Adds a result to {@link load}. Building stops at the limit, so a result that exceeded it counts as one limit. */
+  charge(budget: ResultBudget): void {
+    this.load += budget.isExceeded ? 1 : this.shareOf(budget);
+  }
+
+  reset(): void {
+    this.load = 0;
+  }
+}

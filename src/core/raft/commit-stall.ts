@@ -1,0 +1,78 @@
+/**
+ * A leader that cannot commit. CheckQuorum is satisfied by heartbeats, which pass a link that loses everything large; so the leader also watches
+ * whether its entries get anywhere, and makes room for a voter with better links if they do not. raft.md 4.7, I-36.
+ */
+import type { LogIndex } from '../../model/ids.ts';
+import { becomeFollower } from './follower.ts';
+import type { Leadership } from './leader.ts';
+import type { Progress } from './progress.ts';
+import { hasQuorum, isVoter } from './quorum.ts';
+import type { RaftState } from './state.ts';
+
+/** The limit is the longer of these two. */
+const STALL_MS_MIN = 3_000;
+const STALL_TIMEOUTS = 5;
+/** The limit doubles with each step-down that no commit follows, at most this often. */
+const DOUBLINGS_MAX = 5;
+/** Election timeouts in which the former leader does not campaign: its longer log would win. The others need two, and more after a split vote. */
+const ABSTAIN_TIMEOUTS = 8;
+
+export class CommitStall {
+  readonly #state: RaftState;
+  readonly #leadership: Leadership;
+  /** Healthy time. */
+  #progressAt: number;
+
+  constructor(state: RaftState, leadership: Leadership) {
+    this.#state = state;
+    this.#leadership = leadership;
+    this.#progressAt = state.clock.healthyMs;
+  }
+
+  /** `before`: the peer's `match` before its answer. A voter that the next commit waits for is progress while it catches up. */
+  onAcknowledged(peer: Progress, before: LogIndex): void {
+    if (peer.match > before && before < this.#nextCommit && isVoter(this.#state.configuration, peer.id))
+      this.onProgress();
+  }
+
+  onProgress(): void {
+    this.#progressAt = this.#state.clock.healthyMs;
+  }
+
+  /** With each heartbeat. */
+  stepDownIfStalled(): void {
+    const state = this.#state;
+    const { clock, config, term } = state;
+    if (!this.#isStalled()) return this.onProgress();
+    const limitMs = Math.max(STALL_MS_MIN, STALL_TIMEOUTS * config.electionMs) * 2 ** state.stalls;
+    if (clock.healthyMs - this.#progressAt < limitMs) return;
+    state.stalls = Math.min(state.stalls + 1, DOUBLINGS_MAX);
+    state.abstainsUntil = clock.healthyMs + ABSTAIN_TIMEOUTS * config.electionMs;
+    const reason = `no entry was committed for ${limitMs / 1_000} s although voters answer heartbeats; the network may drop large packets (check the MTU)`;
+    state.notify({ kind: 'commitStalled', reason });
+    becomeFollower(state, { term, leader: undefined, reason });
+  }
+
+  /** Nothing can be committed before a quorum has this entry. */
+  get #nextCommit(): number {
+    return Math.max(this.#state.commitIndex + 1, this.#leadership.noopIndex);
+  }
+
+  /** Entries wait for something that another leader might do better. */
+  #isStalled(): boolean {
+    const { log, commitIndex, configuration, self } = this.#state;
+    // With one or two voters no other node can be elected without this one.
+    if (log.lastIndex === commitIndex || !hasQuorum(configuration, (member) => member !== self)) return false;
+    return !hasQuorum(configuration, (member) => {
+      const peer = this.#leadership.progressOf(member);
+      return member === self || (peer !== undefined && (peer.match >= this.#nextCommit || this.#isExcused(peer)));
+    });
+  }
+
+  /** Any leader would have to wait for its disk, or for its snapshot. */
+  #isExcused(peer: Progress): boolean {
+    const { clock, config } = this.#state;
+    const isReceivingSnapshot = peer.state.kind === 'snapshot' && !peer.hasSnapshotFailed;
+    return isReceivingSnapshot || clock.healthyMs - peer.diskWaitAt <= config.electionMs;
+  }
+}

@@ -1,0 +1,28 @@
+/** Finds the default routes where there is no /proc to list them: on macOS and Windows. */
+import { createSocket } from 'node:dgram';
+
+/** Documentation addresses (RFC 5737, RFC 3849), which only a default route matches. */
+const DESTINATIONS = { udp4: '203.0.113.1', udp6: '2001:db8::1' } as const;
+const DISCARD_PORT = 9;
+
+/** The source addresses of the IPv4 and IPv6 default routes. Sends nothing: connecting a UDP socket only selects a route. */
+export function defaultRouteAddresses(): readonly string[] {
+  return (['udp4', 'udp6'] as const).flatMap((type) => sourceAddress(type) ?? []);
+}
+
+function sourceAddress(type: keyof typeof DESTINATIONS): string | undefined {
+  // With a synchronous `lookup`, `bind` and `connect` complete before they return.
+  const socket = createSocket({ type, lookup: (host, _options, done) => done(null, host, type === 'udp4' ? 4 : 6) });
+  // ENETUNREACH or EAFNOSUPPORT: there is no default route for this IP version, and `remoteAddress` throws.
+  socket.on('error', () => undefined);
+  try {
+    socket.bind({ port: 0, exclusive: true });
+    socket.connect(DISCARD_PORT, DESTINATIONS[type]);
+    socket.remoteAddress();
+    return socket.address().address;
+  } catch {
+    return undefined;
+  } finally {
+    socket.close();
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * An exclusive lock that the kernel releases when the process ends. Node.js has no `flock`, so each platform has its own method:
+ *
+ *   macOS, BSD, Windows      a flag of `open` (`exclusive-open.ts`)
+ *   Linux                    the program `flock`, like versions 0.1.0 and 0.2.0 (`flock-program.ts`)
+ *   Linux without `flock`    a listening Unix socket (`socket-lock.ts`)
+ *
+ * On Linux, the lock's path is a file for `flock` and a directory for the socket. It cannot be both, so the two methods exclude each other.
+ */
+import * as fs from 'node:fs';
+import { canOpenExclusively, exclusiveHolder, openExclusively } from './exclusive-open.ts';
+import { findFlock, flockHolder, lockWithFlock } from './flock-program.ts';
+import { isBeingConverted, removeLockFile, settleConversion } from './lock-conversion.ts';
+import { type FileLock, LockingUnavailableError, recordedPid } from './lock-file.ts';
+import { isOpenForWriting } from './open-writers.ts';
+import { clearSocketLock, lockWithSocket, socketHolder, socketPid } from './socket-lock.ts';
+
+/** Each retry follows another process's change to the lock. After this many, the lock counts as held. */
+const ATTEMPTS_MAX = 100;
+
+/** Returns undefined if the lock is held, even by this process. Rejects with `LockingUnavailableError` or the system's error. */
+export async function tryFileLock(path: string): Promise<FileLock | undefined> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const result = await tryOnce(path);
+    if (result !== 'retry') return result === 'held' ? undefined : result;
+  }
+  return undefined;
+}
+
+async function tryOnce(path: string): Promise<FileLock | 'held' | 'retry'> {
+  if (isDirectory(path)) return (await clearSocketLock(path)) ? 'retry' : 'held';
+  if (process.platform === 'linux' && isBeingConverted(path)) return settleConversion(path);
+  const opened = canOpenExclusively() ? openExclusively(path) : 'ignored';
+  if (opened !== 'ignored') return opened;
+  const flock = findFlock();
+  if (flock !== undefined) return lockWithFlock(flock, path);
+  if (process.platform === 'linux') return fs.existsSync(path) ? removeLockFile(path) : lockWithSocket(path);
+  throw new LockingUnavailableError(`this runtime cannot lock files on ${process.platform}: use Node.js`);
+}
+
+/** The pid of the lock's holder in its own PID namespace, or undefined if the lock is free. */
+export async function fileLockHolder(path: string): Promise<number | undefined> {
+  if (!fs.existsSync(path)) return undefined;
+  if (isDirectory(path)) return socketHolder(path);
+  if (canOpenExclusively()) return exclusiveHolder(path);
+  const flock = findFlock();
+  if (flock !== undefined) return flockHolder(flock, path);
+  return isOpenForWriting(path) ? recordedPid(path) : undefined;
+}
+
+/** The pid of the lock's last holder, which may have exited. For messages only. */
+export function lastLockHolder(path: string): number | undefined {
+  return isDirectory(path) ? socketPid(path) : recordedPid(path);
+}
+
+function isDirectory(path: string): boolean {
+  return fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+}

@@ -1,0 +1,58 @@
+/** File operations that differ on Windows. All functions throw the system's error. */
+import * as fs from 'node:fs';
+import { rename } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { hasCode } from './system-error.ts';
+
+/** On Windows, a rename fails with these codes while another program, such as a virus scanner, has the target open. */
+const IN_USE: readonly string[] = ['EPERM', 'EACCES', 'EBUSY'];
+const RENAME_BACKOFF_MS: readonly number[] = [5, 10, 20, 40, 80, 160, 320, 640];
+
+/** Windows flushes a directory only through a handle with write access; POSIX cannot open a directory for writing. */
+export function directorySyncFlags(): 'r' | 'r+' {
+  return process.platform === 'win32' ? 'r+' : 'r';
+}
+
+/** Whether the error means that Windows cannot flush this directory at all, as on a network share or in a directory that the user may only read. */
+export function isDirectorySyncUnsupported(error: unknown): boolean {
+  return process.platform === 'win32' && hasCode(error, ['EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP']);
+}
+
+export function renameSync(from: string, to: string): void {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      fs.renameSync(from, to);
+      return;
+    } catch (error) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, renameBackoffMs(error, attempt));
+    }
+  }
+}
+
+/** Like {@link renameSync}, without blocking the event loop. */
+export async function renameAsync(from: string, to: string): Promise<void> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      await sleep(renameBackoffMs(error, attempt));
+    }
+  }
+}
+
+/** Throws the error if the rename must not be retried. */
+function renameBackoffMs(error: unknown, attempt: number): number {
+  const backoffMs = RENAME_BACKOFF_MS[attempt];
+  if (process.platform !== 'win32' || !hasCode(error, IN_USE) || backoffMs === undefined) throw error;
+  return backoffMs;
+}
+
+/** `target` must be absolute. Windows gets a junction, because a symbolic link requires a privilege there. */
+export function linkDirectory(target: string, link: string): void {
+  fs.symlinkSync(target, link, process.platform === 'win32' ? 'junction' : 'dir');
+}
+
+/** Always false on Windows, where ACLs control access and every writable file has the mode 0666. */
+export function isAccessibleToOthers(path: string): boolean {
+  return process.platform !== 'win32' && (fs.statSync(path).mode & 0o077) !== 0;
+}

@@ -1,0 +1,53 @@
+/** Identifies this process, so that another process on the same machine can tell for certain that it has ended. */
+import { createHash } from 'node:crypto';
+import { readFileSync, readlinkSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { hasCode } from './system-error.ts';
+
+export interface LocalProcesses {
+  /** Empty if this process cannot be identified. */
+  ownId(): string;
+  /** True only if `id` is that of a process on this machine, and no process has its pid now. */
+  hasEnded(id: string): boolean;
+}
+
+/**
+ * `address` returns the gossip address of this process's node. Host names may repeat, and so may everything else in a cloned machine, but two machines
+ * of one cluster cannot share that address.
+ */
+export function localProcesses(address: () => string | undefined): LocalProcesses {
+  const pidSpace = readPidSpace();
+  const prefix = (): string | undefined => {
+    const host = address();
+    if (pidSpace === undefined || host === undefined) return undefined;
+    return `${createHash('sha256').update(`${pidSpace} ${hostname()} ${host}`).digest('hex').slice(0, 16)}:`;
+  };
+  return {
+    ownId: () => prefix()?.concat(String(process.pid)) ?? '',
+    hasEnded: (id) => {
+      const [, machine, pid] = /^(\w+:)([1-9]\d{0,8})$/.exec(id) ?? [];
+      return machine !== undefined && machine === prefix() && isUnusedPid(Number(pid));
+    },
+  };
+}
+
+/** Names the set of processes that share pids with this one. Undefined where that is unknown, as in BSD jails and on Linux without /proc. */
+function readPidSpace(): string | undefined {
+  if (process.platform === 'darwin' || process.platform === 'win32') return process.platform;
+  if (process.platform !== 'linux') return undefined;
+  try {
+    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'latin1')} ${readlinkSync('/proc/self/ns/pid')}`;
+  } catch {
+    return undefined;
+  }
+}
+
+function isUnusedPid(pid: number): boolean {
+  try {
+    // Signal 0 only tests for the process, also on Windows.
+    process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return hasCode(error, ['ESRCH']);
+  }
+}

@@ -1,0 +1,37 @@
+/** What the locking methods of `file-lock.ts` share: the handle of a lock, and the pid in a lock file. */
+import * as fs from 'node:fs';
+import { ignoring } from './system-error.ts';
+
+export const LOCK_FILE_MODE = 0o600;
+
+export interface FileLock {
+  /** Call it once. */
+  release(): void;
+}
+
+/** No locking method works here. The message gives the cause and the remedy. */
+export class LockingUnavailableError extends Error {}
+
+/** Takes over a descriptor that holds the lock, and records the pid. The pid is informational: the kernel manages the lock. */
+export function holdLockFile(path: string, fd: number): FileLock {
+  try {
+    fs.ftruncateSync(fd, 0);
+    fs.writeSync(fd, `${process.pid}\n`, 0);
+    if (pidFile(path) !== path) fs.writeFileSync(pidFile(path), `${process.pid}\n`);
+  } catch (error) {
+    fs.closeSync(fd);
+    throw error;
+  }
+  return { release: () => fs.closeSync(fd) };
+}
+
+export function recordedPid(path: string): number | undefined {
+  const text = ignoring(['ENOENT', 'EISDIR'], () => fs.readFileSync(pidFile(path), 'latin1')) ?? '';
+  const pid = Number.parseInt(text.slice(0, 16), 10);
+  return Number.isSafeInteger(pid) ? pid : undefined;
+}
+
+/** On Windows, other processes cannot read a locked file. */
+function pidFile(path: string): string {
+  return process.platform === 'win32' ? `${path}.pid` : path;
+}

@@ -1,0 +1,36 @@
+/** Runs the commands of event handlers and checks: with `/bin/sh -c`, or with `cmd.exe` on Windows. */
+import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
+import { win32 } from 'node:path';
+import { ignoring } from './system-error.ts';
+
+/** Throws or emits `error` if the shell cannot be started, like `spawn`. */
+export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
+  if (process.platform === 'win32') return spawn(command, { ...options, shell: true, windowsHide: true });
+  // The shell leads a new process group, so that its children can be killed with it.
+  return spawn('/bin/sh', ['-c', command], { ...options, detached: true });
+}
+
+/**
+ * Kills a shell of {@link spawnShell} and the processes that it started. Returns the error if the system refuses: it reports EPERM for processes of
+ * another user, and macOS also for a group whose processes have just exited.
+ */
+export function killShell(shell: ChildProcess): Error | undefined {
+  const { pid } = shell;
+  if (pid === undefined) return undefined;
+  if (process.platform !== 'win32') return killGroup(pid);
+  // Windows has no process groups to kill, and may have reused the pid of a shell that has exited.
+  if (shell.exitCode !== null || shell.signalCode !== null) return undefined;
+  const taskkill = win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
+  // If taskkill fails, at least the shell ends.
+  execFile(taskkill, ['/pid', String(pid), '/t', '/f'], { windowsHide: true }, () => shell.kill());
+  return undefined;
+}
+
+function killGroup(pid: number): Error | undefined {
+  try {
+    ignoring(['ESRCH'], () => process.kill(-pid, 'SIGKILL'));
+    return undefined;
+  } catch (error) {
+    return error as Error;
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * A lock for Linux without the program `flock`: a directory that contains one listening Unix socket. The socket accepts connections from every
+ * container that shares the volume, and refuses them as soon as its process has ended.
+ *
+ * A process listens in a directory of its own, then renames that to the lock's path. rename(2) fails if the target is a file or is not empty, so
+ * only one process succeeds. Socket names are never reused, so removing a dead socket cannot remove a live one.
+ */
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import * as fs from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { dirname, join } from 'node:path';
+import { type FileLock, LockingUnavailableError } from './lock-file.ts';
+import { hasCode, ignoring } from './system-error.ts';
+
+/** The size of `sun_path` without its terminator. Node.js 20 silently truncates longer paths. */
+const SOCKET_PATH_BYTES_MAX = 107;
+const SOCKET_NAME = /^\d+-[0-9a-f]{12}$/;
+/** File systems that several machines mount, by their type in statfs(2). A socket of another machine would look dead. */
+const SHARED_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
+  [0x6969, 'NFS'],
+  [0x517b, 'SMB'],
+  [0xfe534d42, 'SMB'],
+  [0xff534d42, 'SMB'],
+  [0x00c36400, 'CephFS'],
+  [0x01161970, 'GFS2'],
+  [0x7461636f, 'OCFS2'],
+  [0x0bd00bd0, 'Lustre'],
+]);
+
+/** Returns `retry` if the path is taken. */
+export async function lockWithSocket(path: string): Promise<FileLock | 'retry'> {
+  const shared = SHARED_FILE_SYSTEMS.get(fs.statfsSync(dirname(path)).type >>> 0);
+  if (shared !== undefined)
+    throw new LockingUnavailableError(`${path} is on ${shared}, which requires the program \`flock\` of util-linux`);
+  const name = `${process.pid}-${randomBytes(6).toString('hex')}`;
+  const draft = `${path}.${name}`;
+  const stopListening = await listenIn(draft, name);
+  try {
+    fs.renameSync(draft, path);
+  } catch (error) {
+    stopListening(draft);
+    if (hasCode(error, ['ENOTEMPTY', 'EEXIST', 'ENOTDIR'])) return 'retry';
+    throw error;
+  }
+  return { release: () => stopListening(path) };
+}
+
+/** Removes the lock of a process that has ended. Returns false if the lock is held. */
+export async function clearSocketLock(path: string): Promise<boolean> {
+  for (const name of socketsIn(path)) {
+    if (await isListening(path, name)) return false;
+    ignoring(['ENOENT', 'ENOTDIR'], () => fs.unlinkSync(join(path, name)));
+  }
+  removeIfEmpty(path);
+  return true;
+}
+
+export async function socketHolder(path: string): Promise<number | undefined> {
+  for (const name of socketsIn(path)) if (await isListening(path, name)) return Number.parseInt(name, 10);
+  return undefined;
+}
+
+export function socketPid(path: string): number | undefined {
+  return socketsIn(path).map((name) => Number.parseInt(name, 10))[0];
+}
+
+/** Creates the directory and the socket. Resolves with a function that removes both, given the directory's current path. */
+async function listenIn(directory: string, name: string): Promise<(currentPath: string) => void> {
+  fs.mkdirSync(directory, { mode: 0o700 });
+  // The descriptor stays open: `--signal-upgrade` recognizes the holder by it.
+  const fd = fs.openSync(directory, 'r');
+  const server = createServer((socket) => socket.destroy()).unref();
+  const stop = (currentPath: string): void => {
+    server.close();
+    fs.closeSync(fd);
+    ignoring(['ENOENT', 'ENOTDIR'], () => fs.unlinkSync(join(currentPath, name)));
+    removeIfEmpty(currentPath);
+  };
+  try {
+    // Without `exclusive`, the primary of a `node:cluster` worker would own the socket.
+    await once(server.listen({ path: socketAddress(directory, fd, name), exclusive: true }), 'listening');
+  } catch (cause) {
+    stop(directory);
+    const reason = `no Unix socket can be created in ${dirname(directory)} (${(cause as Error).message})`;
+    throw new LockingUnavailableError(`${reason}, and the program \`flock\` of util-linux is missing`, { cause });
+  }
+  // A failed accept (EMFILE) does not affect the lock.
+  server.on('error', () => undefined);
+  return stop;
+}
+
+async function isListening(directory: string, name: string): Promise<boolean> {
+  const fd = ignoring(['ENOENT'], () => fs.openSync(directory, 'r'));
+  if (fd === undefined) return false;
+  try {
+    const socket = connect({ path: socketAddress(directory, fd, name) });
+    await once(socket, 'connect');
+    socket.destroy();
+    return true;
+  } catch (error) {
+    if (hasCode(error, ['ECONNREFUSED', 'ENOENT', 'ENOTDIR'])) return false;
+    // The holder is suspended and its backlog is full, or it has just closed the connection.
+    if (hasCode(error, ['EAGAIN', 'ECONNRESET'])) return true;
+    throw error;
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+function socketAddress(directory: string, directoryFd: number, name: string): string {
+  const path = join(directory, name);
+  if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
+  const alias = `/proc/self/fd/${directoryFd}`;
+  if (!fs.existsSync(alias)) throw new Error(`${path} is too long for a socket, and /proc is not mounted`);
+  return `${alias}/${name}`;
+}
+
+function socketsIn(directory: string): readonly string[] {
+  const names = ignoring(['ENOENT', 'ENOTDIR'], () => fs.readdirSync(directory)) ?? [];
+  const foreign = names.find((name) => !SOCKET_NAME.test(name));
+  if (foreign !== undefined) throw new Error(`${join(directory, foreign)} does not belong to the lock: remove it`);
+  return names;
+}
+
+function removeIfEmpty(directory: string): void {
+  ignoring(['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST'], () => fs.rmdirSync(directory));
+}

@@ -1,0 +1,42 @@
+/** The name and the default directories of the user who runs this process. */
+import { homedir, userInfo } from 'node:os';
+import { join } from 'node:path';
+
+/** Debian's home directory for accounts without one. */
+const NO_HOME = '/nonexistent';
+
+/** The parent of default data directories: `$XDG_STATE_HOME`, otherwise `%LOCALAPPDATA%` on Windows and `~/.local/state` elsewhere. */
+export function stateDirectory(environment: NodeJS.ProcessEnv = process.env): string {
+  const { XDG_STATE_HOME, LOCALAPPDATA } = environment;
+  if (XDG_STATE_HOME) return XDG_STATE_HOME;
+  if (process.platform === 'win32') return LOCALAPPDATA || join(homeDirectory(), 'AppData', 'Local');
+  return join(homeDirectory(), '.local', 'state');
+}
+
+/** `$XDG_CONFIG_HOME`, otherwise `~/.config`, on every platform. */
+export function configDirectory(environment: NodeJS.ProcessEnv = process.env): string {
+  return environment['XDG_CONFIG_HOME'] || join(homeDirectory(), '.config');
+}
+
+/** Whether this is a default directory of a user who has no home directory. */
+export function isInMissingHome(path: string): boolean {
+  return path.startsWith(`${NO_HOME}/`);
+}
+
+export function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    // The uid has no passwd entry, as in many containers.
+    return `uid-${process.getuid?.()}`;
+  }
+}
+
+function homeDirectory(): string {
+  try {
+    return homedir();
+  } catch {
+    // HOME is not set and the uid has no passwd entry. That is an error only when something must be stored there.
+    return NO_HOME;
+  }
+}

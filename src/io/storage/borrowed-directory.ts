@@ -1,0 +1,28 @@
+/**
+ * The file `BORROWED` marks a data directory that a stand-in has locked (`node/stand-ins.ts`). A process that needs the directory deletes the file and
+ * waits for the lock. The file is only a signal, and one that works on every platform: the lock alone keeps two nodes apart.
+ */
+import { existsSync, unlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const MARKER = 'BORROWED';
+
+/** The caller holds the directory's lock. */
+export function markBorrowed(folder: string): void {
+  writeFileSync(join(folder, MARKER), '', { mode: 0o600 });
+}
+
+export function isBorrowed(folder: string): boolean {
+  return existsSync(join(folder, MARKER));
+}
+
+/** Asks the stand-in, if there is one, to release the directory. Returns false if the directory was not marked. */
+export function unmarkBorrowed(folder: string): boolean {
+  try {
+    unlinkSync(join(folder, MARKER));
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    throw error;
+  }
+}

@@ -1,0 +1,74 @@
+/** The other default data directories of a node's cluster name (`data-slots.ts`), and how a stand-in borrows one. */
+import { dirname, join } from 'node:path';
+import type { ClusterId, MemberId } from '../../model/ids.ts';
+import { markBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
+import { readMembership, tryLockFolder } from './data-directory.ts';
+import { CHOOSING_LOCK, existingSlots, type SlotChoice, takeTurn } from './data-slots.ts';
+import { DirectoryLock } from './directory-lock.ts';
+
+export interface SiblingSlot {
+  readonly path: string;
+  readonly member: MemberId;
+  readonly clusterId: ClusterId;
+}
+
+/** The directories beside `own` that belong to a member of some cluster, locked or not. */
+export function listSiblingSlots(own: string): SiblingSlot[] {
+  const folder = dirname(own);
+  return existingSlots(folder).flatMap((slot) => {
+    const path = join(folder, String(slot));
+    const membership = path === own ? undefined : readMembership(path);
+    return membership === undefined ? [] : [{ path, ...membership }];
+  });
+}
+
+/** Calls `decide` with the directories beside `own`, while no other process chooses a directory or decides. */
+export async function decideAmongSiblings<T>(
+  own: string,
+  decide: (siblings: readonly string[]) => Promise<T>,
+): Promise<T> {
+  const folder = dirname(own);
+  const choosing = await takeTurn(folder);
+  try {
+    const paths = existingSlots(folder).map((slot) => join(folder, String(slot)));
+    return await decide(paths.filter((path) => path !== own));
+  } finally {
+    choosing.release();
+  }
+}
+
+/**
+ * Locks and marks those of the directories that are free and that `isWanted` accepts; it is called with the lock held. Resolves with none while a
+ * starting node chooses its directory, since that node comes first.
+ */
+export async function borrowSlots(
+  slots: readonly SiblingSlot[],
+  isWanted: (slot: SiblingSlot) => boolean,
+): Promise<(SiblingSlot & SlotChoice)[]> {
+  const choosing = slots[0] && (await DirectoryLock.take(join(dirname(slots[0].path), CHOOSING_LOCK)));
+  if (choosing === undefined) return [];
+  const borrowed: (SiblingSlot & SlotChoice)[] = [];
+  try {
+    for (const slot of slots) {
+      const lock = await tryLockFolder(slot.path);
+      if (lock === undefined) continue;
+      borrowed.push({ ...slot, lock });
+      markBorrowed(slot.path);
+      if (isWanted(slot)) continue;
+      borrowed.pop();
+      returnSlot({ path: slot.path, lock });
+    }
+    return borrowed;
+  } catch (error) {
+    for (const { lock } of borrowed) lock.release();
+    throw error;
+  } finally {
+    choosing.release();
+  }
+}
+
+/** The mark is removed last: a process that finds the lock held and no mark would not wait. */
+export function returnSlot({ path, lock }: SlotChoice): void {
+  lock.release();
+  unmarkBorrowed(path);
+}

@@ -1,0 +1,44 @@
+/** Reads certificates and keys from the PEM files that a user supplies. OpenSSL would skip a damaged certificate without an error. */
+import { X509Certificate } from 'node:crypto';
+import { FunkError } from '../../base/errors.ts';
+import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
+
+const BEGINNING = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
+const CERTIFICATE = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----[^-]+-----END \1-----/g;
+
+/** A file cannot be read, or does not match the others. The message names it. */
+export class OwnCertificateError extends FunkError {
+  readonly code = 'FUNK_OWN_CERTIFICATE';
+}
+
+export interface PemReading {
+  /** The node is running, and reads the file again. */
+  readonly isReload: boolean;
+}
+
+/** @throws {OwnCertificateError} */
+export function readPem(path: string, { isReload }: PemReading): string {
+  const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX, isReload });
+  if (typeof text !== 'string') throw new OwnCertificateError(`${path} ${text.problem}`);
+  // Concatenated files have byte-order marks in the middle.
+  return text.replaceAll('\ufeff', '');
+}
+
+/** Returns each certificate of the file in PEM, and at least one. @throws {OwnCertificateError} */
+export function readCertificates(path: string, reading: PemReading): readonly [string, ...string[]] {
+  const text = readPem(path, reading);
+  const count = text.match(BEGINNING)?.length ?? 0;
+  if (count === 0) throw new OwnCertificateError(`${path} does not contain a PEM certificate`);
+  const [first, ...others] = (text.match(CERTIFICATE) ?? []).map((pem) => `${pem}\n`).filter(isCertificate);
+  if (first === undefined || others.length + 1 < count)
+    throw new OwnCertificateError(`${path} has a certificate that is truncated or damaged: copy the file again`);
+  return [first, ...others];
+}
+
+function isCertificate(pem: string): boolean {
+  try {
+    return new X509Certificate(pem).publicKey.type === 'public';
+  } catch {
+    return false;
+  }
+}

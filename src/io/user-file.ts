@@ -1,0 +1,65 @@
+/** Reads every text file that a user supplies: settings, objects, tokens, passwords, keyrings, certificates, credentials and lists of nodes. */
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
+import { type NoText, readUserText } from '../base/user-text.ts';
+
+/** Several times the size of a system's CA bundle. */
+export const PEM_BYTES_MAX: number = 4 << 20;
+/** For a token or a password. */
+export const SECRET_BYTES_MAX = 65_536;
+const CHUNK_BYTES = 65_536;
+
+export interface UserFileOptions {
+  readonly bytesMax: number;
+  /** A running node reads only regular files: a pipe would block it, or be empty the second time. */
+  readonly isReload?: boolean;
+}
+
+/** Returns the text with `\n` as the line ending, or the problem, which continues a sentence that begins with the file's name. */
+export function readUserFile(path: string, { bytesMax, isReload = false }: UserFileOptions): string | NoText {
+  try {
+    const fd = openSync(path, isReload ? constants.O_RDONLY | constants.O_NONBLOCK : 'r');
+    try {
+      if (isReload && !fstatSync(fd).isFile()) return { problem: 'is not a regular file, so it cannot be reloaded' };
+      return decode(readAtMost(fd, bytesMax + 1), bytesMax);
+    } finally {
+      closeSync(fd);
+    }
+  } catch (error) {
+    return { problem: `cannot be read: ${reasonWithoutPath(error)}` };
+  }
+}
+
+/** Like {@link readUserFile}, for a file that is redirected or piped to standard input. */
+export async function readUserStream(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string | NoText> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of stream) {
+    chunks.push(chunk);
+    size += chunk.length;
+    if (size > bytesMax) break;
+  }
+  return decode(Buffer.concat(chunks), bytesMax);
+}
+
+function decode(bytes: Uint8Array, bytesMax: number): string | NoText {
+  return bytes.length > bytesMax ? { problem: `is larger than ${bytesMax} bytes` } : readUserText(bytes);
+}
+
+/** Stops after `bytesMax`, because a device or a pipe may never end. */
+function readAtMost(fd: number, bytesMax: number): Uint8Array {
+  const chunks: Uint8Array[] = [];
+  const buffer = Buffer.alloc(CHUNK_BYTES);
+  for (let size = 0; size < bytesMax; ) {
+    const count = readSync(fd, buffer);
+    if (count === 0) break;
+    chunks.push(Buffer.from(buffer.subarray(0, count)));
+    size += count;
+  }
+  return Buffer.concat(chunks);
+}
+
+/** What was given as a path may be a mistyped secret, so the caller decides whether to print it. */
+function reasonWithoutPath(error: unknown): string {
+  const { code, errno, message } = error as NodeJS.ErrnoException;
+  return errno === undefined ? `${code}: the path is not valid` : message.replace(/, \w+(?: '.*)?$/s, '');
+}

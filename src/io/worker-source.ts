@@ -1,0 +1,13 @@
+/** Locates the code of the worker threads in a checkout. The package has a generated module in its place: see `test/tools/bundle-code.mjs`. */
+import { extname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/** A file to run, or a script when an application's bundle has no such file. */
+export type WorkerSource = { readonly file: string | URL } | { readonly code: string };
+
+const MODULES = { node: '../node/node-worker', wal: './storage/wal-worker' } as const;
+
+export function workerSource(name: keyof typeof MODULES): WorkerSource {
+  // The extension is `.js` when compiled, and `.ts` when run as source.
+  return { file: new URL(`${MODULES[name]}${extname(fileURLToPath(import.meta.url))}`, import.meta.url) };
+}

@@ -1,0 +1,181 @@
+/**
+ * Divides the file descriptors of the process among the listeners of a node, so that connections to one port cannot take those that storage or
+ * another port needs. Each listener has a guaranteed part, and they share the rest.
+ */
+import type { Logger } from './ports/logger.ts';
+
+/** The values of the metric label `listener`. */
+export type ListenerName = 'etcd' | 'management' | 'http' | 'serf_rpc' | 'gossip' | 'peer';
+
+/** The part of `net.Socket` that the budget uses. */
+export interface BudgetedSocket {
+  readonly bytesRead: number;
+  readonly destroyed: boolean;
+  destroy(): unknown;
+  once(event: 'close', listener: () => void): unknown;
+}
+
+/** Call it for each accepted connection. If it returns false, it has closed the connection. */
+export type AdmitConnection = (socket: BudgetedSocket) => boolean;
+
+export interface ListenerUsage {
+  readonly listener: ListenerName;
+  readonly open: number;
+  /** How many connections it can have while no other listener exceeds its guaranteed part. */
+  readonly limit: number;
+  readonly refused: number;
+  readonly evicted: number;
+}
+
+interface Policy {
+  /** Connections, however many descriptors there are. */
+  readonly max: number;
+  /** The fraction of the listeners' descriptors that no other listener can take. */
+  readonly guaranteed: number;
+  /** Descriptors per connection: 2 where this node also connects to the other side. */
+  readonly cost: number;
+  /** A connection that has received nothing for this long may be evicted. Without it, only one that has never received anything may be. */
+  readonly quietMs?: number;
+}
+
+const POLICIES: Readonly<Record<ListenerName, Policy>> = {
+  etcd: { max: 10_000, guaranteed: 1 / 8, cost: 1 },
+  management: { max: 512, guaranteed: 1 / 32, cost: 1 },
+  // A health probe must get through; scrapers and the console reconnect.
+  http: { max: 128, guaranteed: 1 / 32, cost: 1, quietMs: 2_000 },
+  serf_rpc: { max: 128, guaranteed: 1 / 64, cost: 1 },
+  // Below the 128 streams of the gossip core, which learns of an eviction only after the new connection.
+  gossip: { max: 120, guaranteed: 1 / 16, cost: 2 },
+  // Links that are in use carry several frames a second, and a peer redials one that was closed.
+  peer: { max: 4_096, guaranteed: 1 / 4, cost: 2, quietMs: 2_000 },
+};
+
+/** Kept for the log, snapshots, other files, event handlers and the runtime: an eighth of the limit, and at least this many. */
+const RESERVE_MIN = 96;
+/** With less, some listener would have no connection at all. */
+const LISTENER_DESCRIPTORS_MIN = 64;
+/** Per listener. */
+const LOG_EVERY_MS = 10_000;
+
+interface Activity {
+  bytesRead: number;
+  /** When `bytesRead` was last seen to change. */
+  at: number;
+}
+
+class Pool {
+  readonly policy: Policy;
+  /** In connections. */
+  readonly guaranteed: number;
+  /** Oldest first. */
+  readonly open: Map<BudgetedSocket, Activity> = new Map();
+  /** Those that had received nothing when they were last checked, oldest first. */
+  readonly silent: Set<BudgetedSocket> = new Set();
+  refused = 0;
+  evicted = 0;
+  loggedAt: number = Number.NEGATIVE_INFINITY;
+
+  constructor(policy: Policy, descriptors: number) {
+    this.policy = policy;
+    this.guaranteed = Math.min(policy.max, Math.floor((descriptors * policy.guaranteed) / policy.cost));
+  }
+
+  /** The descriptors that it takes from the shared part. */
+  get borrowed(): number {
+    return Math.max(0, this.open.size - this.guaranteed) * this.policy.cost;
+  }
+
+  remove(socket: BudgetedSocket): void {
+    this.open.delete(socket);
+    this.silent.delete(socket);
+  }
+
+  findIdle(now: number): BudgetedSocket | undefined {
+    for (const socket of this.silent) {
+      if (socket.bytesRead === 0) return socket;
+      this.silent.delete(socket);
+    }
+    const { quietMs } = this.policy;
+    if (quietMs === undefined) return undefined;
+    for (const [socket, activity] of this.open) {
+      if (socket.bytesRead !== activity.bytesRead) Object.assign(activity, { bytesRead: socket.bytesRead, at: now });
+      else if (now - activity.at >= quietMs) return socket;
+    }
+    return undefined;
+  }
+}
+
+export class ConnectionBudget {
+  readonly #descriptorLimit: number;
+  readonly #logger: Logger;
+  readonly #now: () => number;
+  readonly #pools: Readonly<Record<ListenerName, Pool>>;
+  readonly #all: readonly Pool[];
+  /** Descriptors that are guaranteed to no listener. */
+  readonly #shared: number;
+
+  /** `descriptorLimit`: of the process. `now` returns monotonic milliseconds. */
+  constructor(descriptorLimit: number, logger: Logger, now: () => number) {
+    this.#descriptorLimit = descriptorLimit;
+    this.#logger = logger;
+    this.#now = now;
+    const reserve = Math.max(RESERVE_MIN, Math.ceil(descriptorLimit / 8));
+    const descriptors = Math.max(LISTENER_DESCRIPTORS_MIN, descriptorLimit - reserve);
+    const pools = Object.entries(POLICIES).map(([name, policy]) => [name, new Pool(policy, descriptors)] as const);
+    this.#pools = Object.fromEntries(pools) as Record<ListenerName, Pool>;
+    this.#all = pools.map(([, pool]) => pool);
+    this.#shared = this.#all.reduce((rest, { guaranteed, policy }) => rest - guaranteed * policy.cost, descriptors);
+  }
+
+  /** Returns the function through which a listener admits its connections. */
+  gate(listener: ListenerName): AdmitConnection {
+    return (socket) => this.#admit(listener, socket);
+  }
+
+  usage(): readonly ListenerUsage[] {
+    return Object.entries(this.#pools).map(([listener, { open, guaranteed, policy, refused, evicted }]) => {
+      const limit = Math.min(policy.max, guaranteed + Math.floor(this.#shared / policy.cost));
+      return { listener: listener as ListenerName, open: open.size, limit, refused, evicted };
+    });
+  }
+
+  #admit(listener: ListenerName, socket: BudgetedSocket): boolean {
+    // The gossip port of a secured node hands connections to management.
+    for (const other of this.#all) other.remove(socket);
+    if (socket.destroyed) return false;
+    const pool = this.#pools[listener];
+    const now = this.#now();
+    if (!this.#hasRoom(pool)) {
+      const idle = pool.findIdle(now);
+      if (idle === undefined) pool.refused += 1;
+      else pool.evicted += 1;
+      this.#warn(listener, now);
+      (idle ?? socket).destroy();
+      if (idle === undefined) return false;
+      pool.remove(idle);
+    }
+    pool.open.set(socket, { bytesRead: 0, at: now });
+    pool.silent.add(socket);
+    socket.once('close', () => pool.remove(socket));
+    return true;
+  }
+
+  #hasRoom({ open, guaranteed, policy }: Pool): boolean {
+    if (open.size < guaranteed) return true;
+    const borrowed = this.#all.reduce((sum, pool) => sum + pool.borrowed, 0);
+    return open.size < policy.max && borrowed + policy.cost <= this.#shared;
+  }
+
+  #warn(listener: ListenerName, now: number): void {
+    const pool = this.#pools[listener];
+    if (now - pool.loggedAt < LOG_EVERY_MS) return;
+    pool.loggedAt = now;
+    const { open, policy, refused, evicted } = pool;
+    const cause =
+      open.size >= policy.max
+        ? 'its maximum'
+        : `its share of the process's ${this.#descriptorLimit} file descriptors (raise the limit with ulimit -n or LimitNOFILE)`;
+    const text = `the ${listener} port has ${open.size} connections, ${cause}: idle connections are closed, or new ones refused`;
+    this.#logger.log('warn', 'connectionLimit', { text, listener, refused, evicted });
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Unexpected errors that an entry point of a node caught while it handled one request or event. Only that request or event fails; the error is
+ * logged and counted here. Expected refusals and malformed input are not reported here: every report is a bug to fix.
+ */
+import type { Logger } from './ports/logger.ts';
+
+/** The values of the metric label `entry_point`. */
+export const ENTRY_POINTS = [
+  'etcd_grpc',
+  'etcd_http',
+  'management',
+  'http',
+  'console',
+  'serf_rpc',
+  'gossip',
+  'liveness',
+  'peer',
+  'discovery',
+  'event_handler',
+  'file',
+  'other',
+] as const;
+
+export type EntryPoint = (typeof ENTRY_POINTS)[number];
+
+/** Logs and counts an unexpected error, and never throws. `operation` names what failed, such as an RPC; it must not contain secrets. */
+export type ReportFailure = (error: unknown, operation: string) => void;
+
+/** Each entry point logs this many failures per window. Further ones are only counted. */
+const LINES_PER_WINDOW = 5;
+const WINDOW_MS = 60_000;
+/** An error message may quote input of any size. */
+const TEXT_CHARS_MAX = 4_000;
+
+interface Tally {
+  count: number;
+  windowEndsAt: number;
+  linesLeft: number;
+  /** Failures since the last log line. */
+  suppressed: number;
+}
+
+export class ContainedFailures {
+  readonly #logger: Logger;
+  readonly #now: () => number;
+  readonly #tallies: Map<EntryPoint, Tally> = new Map();
+
+  /** `now` returns monotonic milliseconds. */
+  constructor(logger: Logger, now: () => number) {
+    this.#logger = logger;
+    this.#now = now;
+  }
+
+  /** Returns the function through which an entry point reports. */
+  reporter(entryPoint: EntryPoint): ReportFailure {
+    return (error, operation) => this.#report(entryPoint, error, operation);
+  }
+
+  /** Includes entry points without failures, so that a rate over the metric shows the first one. */
+  counts(): readonly (readonly [EntryPoint, number])[] {
+    return ENTRY_POINTS.map((entryPoint) => [entryPoint, this.#tallies.get(entryPoint)?.count ?? 0]);
+  }
+
+  #report(entryPoint: EntryPoint, error: unknown, operation: string): void {
+    const now = this.#now();
+    const tally = this.#tallies.get(entryPoint) ?? { count: 0, windowEndsAt: now, linesLeft: 0, suppressed: 0 };
+    this.#tallies.set(entryPoint, tally);
+    tally.count += 1;
+    if (now >= tally.windowEndsAt) {
+      tally.windowEndsAt = now + WINDOW_MS;
+      tally.linesLeft = LINES_PER_WINDOW;
+    }
+    if (tally.linesLeft === 0) {
+      tally.suppressed += 1;
+      return;
+    }
+    const { suppressed } = tally;
+    tally.linesLeft -= 1;
+    tally.suppressed = 0;
+    const { message, stack } = describeError(error);
+    this.#logger.log('error', 'internalError', {
+      text: `${operation} failed: ${message}`.slice(0, TEXT_CHARS_MAX),
+      entryPoint,
+      ...(suppressed > 0 && { suppressed }),
+      ...(stack !== undefined && { stack }),
+    });
+  }
+}
+
+/**
+ * Wraps a synchronous callback of a socket, timer or emitter. If it throws, the error is reported and `onFailure` ends the affected request or
+ * connection.
+ */
+export function contained<Args extends readonly unknown[]>(
+  report: ReportFailure,
+  operation: string,
+  callback: (...args: Args) => void,
+  onFailure?: () => void,
+): (...args: Args) => void {
+  return (...args) => {
+    try {
+      callback(...args);
+    } catch (error) {
+      report(error, operation);
+      if (onFailure !== undefined) contained(report, operation, onFailure)();
+    }
+  };
+}
+
+function describeError(error: unknown): { readonly message: string; readonly stack?: string } {
+  try {
+    if (!(error instanceof Error)) return { message: String(error) };
+    // The frames are at the end of a stack.
+    return { message: String(error), ...(error.stack !== undefined && { stack: error.stack.slice(-TEXT_CHARS_MAX) }) };
+  } catch {
+    // Any value can be thrown, including one that cannot be converted to a string.
+    return { message: 'an unprintable value was thrown' };
+  }
+}

@@ -1,0 +1,59 @@
+/** Makes text from users and other machines safe to print: on a terminal, in a log line, and in a command that somebody may paste into a shell. */
+
+/** C0 and C1 controls, line and paragraph separators, and the bidirectional overrides that reorder what a reader sees. */
+const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
+/** The characters of {@link CONTROL} that `JSON.stringify` does not escape. */
+const CONTROL_IN_JSON = /[\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
+/** No shell treats these words specially. zsh expands a leading `=`; PowerShell interprets commas and a leading `@` or `-`. */
+const PLAIN_WORD = /^[\w%+:./][\w@%+=:./-]*$/;
+/** What some shell interprets between double quotes. PowerShell also ends a string at a typographic quote. */
+const SPECIAL_IN_DOUBLE_QUOTES = /["$`!%\u201c-\u201e]|\\\\|\\$/;
+/** What ends single quotes, and the operators of cmd.exe, for which single quotes are ordinary characters. */
+const SPECIAL_IN_SINGLE_QUOTES = /['\u2018-\u201b"&|<>^]/;
+const ESCAPED_IN_DOLLAR_QUOTES = /['\u2018-\u201b"&|<>^%\\]/g;
+
+/** Escapes control characters, so that the text stays on one line and cannot move the cursor. Applying it twice changes nothing more. */
+export function printable(text: string): string {
+  return text.replace(CONTROL, (character) =>
+    character <= '\xff' ? `\\x${hex(character.charCodeAt(0), 2)}` : unicodeEscape(character),
+  );
+}
+
+/** Escapes the control characters that remain in the strings of a JSON text. The result parses to the same value. */
+export function printableJson(json: string): string {
+  return json.replace(CONTROL_IN_JSON, unicodeEscape);
+}
+
+/**
+ * Quotes text as one word of a command. The reader's shell is unknown, because a message may come from a node on another operating system, so this prefers
+ * double quotes, which POSIX shells, fish, cmd.exe and PowerShell all read alike. Other text gets single quotes or, as a last resort, `$'…'` (bash, zsh,
+ * POSIX.1-2024). A shell without that syntax reads different text, but no operator. The result is printable.
+ */
+export function shellWord(text: string): string {
+  if (PLAIN_WORD.test(text)) return text;
+  const isPrintable = printable(text) === text;
+  if (isPrintable && !SPECIAL_IN_DOUBLE_QUOTES.test(text)) return `"${text}"`;
+  // Backslashes go outside the quotes, because fish interprets them inside.
+  if (isPrintable && !SPECIAL_IN_SINGLE_QUOTES.test(text)) return `'${text.replaceAll('\\', "'\\\\'")}'`;
+  return `$'${text.replace(ESCAPED_IN_DOLLAR_QUOTES, byteEscapes).replace(CONTROL, byteEscapes)}'`;
+}
+
+/**
+ * Like {@link shellWord}, for the last argument of a command: a name that starts with `-` follows `--`, so that it is not parsed as an option.
+ * PowerShell drops an unquoted `--` from the arguments of a script, and npm installs programs as scripts.
+ */
+export function shellOperand(text: string): string {
+  return text.startsWith('-') ? `"--" ${shellWord(text)}` : shellWord(text);
+}
+
+function byteEscapes(character: string): string {
+  return Array.from(new TextEncoder().encode(character), (byte) => `\\x${hex(byte, 2)}`).join('');
+}
+
+function unicodeEscape(character: string): string {
+  return `\\u${hex(character.charCodeAt(0), 4)}`;
+}
+
+function hex(value: number, digits: number): string {
+  return value.toString(16).padStart(digits, '0');
+}

@@ -1,0 +1,40 @@
+/** Creates the core of a node from its settings and from what its data directory remembers. */
+import type { Random } from '../base/random.ts';
+import { clusterConfigOf } from '../config/cluster-config.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import { Cluster } from '../core/cluster/cluster.ts';
+import type { NodeStorage } from '../io/storage/node-storage.ts';
+import type { SystemClock } from '../io/system-clock.ts';
+import type { Endpoint } from '../model/endpoint.ts';
+import { readFollowed, readYielded } from './effect-runner.ts';
+import type { NodeRunnerHooks } from './node-runner.ts';
+
+export interface CoreOptions {
+  readonly storage: NodeStorage;
+  readonly dataDir: string | undefined;
+  /** The address at which other nodes reach this one by gossip. */
+  readonly gossip: Endpoint;
+  /** Replaces the keys in the settings. */
+  readonly gossipKeys: readonly Uint8Array[] | undefined;
+  readonly remembersPeers: boolean;
+  readonly hooks: NodeRunnerHooks;
+  readonly clock: SystemClock;
+  readonly random: Random;
+}
+
+export async function createCore(config: NodeConfig, options: CoreOptions): Promise<Cluster> {
+  const { storage, dataDir, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
+  const clusterConfig = clusterConfigOf(config, storage, gossip, {
+    followed: await readFollowed(dataDir),
+    yielded: await readYielded(dataDir),
+    dataDir,
+    gossipKeys,
+    startedAt: clock.monotonic(),
+    startedWallMs: clock.wall(),
+    remembersPeers,
+    hasReleaseHook: hooks.onRelease !== undefined,
+    hasAcquireHook: hooks.onAcquire !== undefined,
+    startsLoading: hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true,
+  });
+  return new Cluster(clusterConfig, storage.log.recovered, storage.log.clusterId, random);
+}

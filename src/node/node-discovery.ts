@@ -1,0 +1,69 @@
+/** Connects mDNS discovery to a running node. */
+import type { ReportFailure } from '../model/contained-failures.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import type { Random } from '../base/random.ts';
+import type { NodeHandle } from '../handle/node-handle.ts';
+import { listSiblingSlots } from '../io/storage/sibling-slots.ts';
+import type { Endpoint } from '../model/endpoint.ts';
+import type { NodeId } from '../model/ids.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import { Discovery } from '../servers/discovery/discovery.ts';
+import { strandedText, type StrandedNode } from '../servers/discovery/stranded.ts';
+
+/** Grace for a node that mDNS shows and that cannot be reached: a node without a cluster may still move to our network. */
+const STRANDED_MS = 5_000;
+/** A node waits this long for the cluster of its sibling directories before it creates another one: their node may be starting, or need a stand-in. */
+const SIBLING_MS = 6_000;
+
+export interface NodeDiscoveryOptions {
+  readonly handle: NodeHandle;
+  readonly nodeId: NodeId;
+  readonly dataDir: string | undefined;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly reportFailure: ReportFailure;
+  /** The current settings; they change when the node moves to another address. */
+  readonly config: () => NodeConfig;
+  readonly onFound: (gossip: readonly Endpoint[]) => void;
+  /** Moves the node to a local address. Resolves with whether it moved. */
+  readonly goTo: (address: string) => Promise<boolean>;
+  readonly isStopping: () => boolean;
+}
+
+export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
+  const { handle, nodeId, random, logger } = options;
+  const { interface: on, clusterName } = options.config();
+  const createsAt = handle.now() + (expectsSibling(options) ? SIBLING_MS : 0);
+  return new Discovery({
+    interface: on,
+    reach: on.chosenBy === 'option' ? 'own interface' : 'every interface',
+    clusterName,
+    nodeId,
+    random,
+    onDiscovered: (found) => {
+      const waitMs = found.searched ? createsAt - handle.now() : 0;
+      handle.discovered(waitMs > 0 ? { ...found, searched: false } : found);
+      if (waitMs > 0) setTimeout(() => handle.discovered({ gossip: [], searched: true }), waitMs).unref();
+      options.onFound(found.gossip);
+    },
+    // A node of a cluster stays: its peers know it by this address.
+    goTo: async (address) => handle.view().clusterId === undefined && (await options.goTo(address)),
+    onStranded: (node) => void setTimeout(() => warnIfStranded(node, options), STRANDED_MS).unref(),
+    reportFailure: options.reportFailure,
+    onNote: (text) => logger.log('info', 'mdns', { text }),
+    onWarning: (text) => logger.log('warn', 'mdns', { text }),
+  });
+}
+
+/** This node has no cluster, and another default directory on this machine has one. */
+function expectsSibling({ handle, dataDir, config }: NodeDiscoveryOptions): boolean {
+  if (dataDir === undefined || config().dataDir !== undefined || handle.view().clusterId !== undefined) return false;
+  return listSiblingSlots(dataDir).length > 0;
+}
+
+/** Warns of a node that cannot be reached: it would create a second cluster of the same name. */
+function warnIfStranded(node: StrandedNode, { handle, logger, config, isStopping }: NodeDiscoveryOptions): void {
+  const isMember = handle.view().members.some(({ name, status }) => name === node.nodeId && status === 'alive');
+  if (isMember || isStopping()) return;
+  logger.log('warn', 'mdns', { text: strandedText(node, config().interface.address) });
+}

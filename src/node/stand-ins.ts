@@ -1,0 +1,247 @@
+/**
+ * Restores the quorum when voters on this machine have ended: a node without a leader runs them from their unlocked default directories, beside itself.
+ *
+ * A stand-in is the same Raft member with the same log and vote, under the directory's lock, so for Raft it is an ordinary restart. Once the cluster has a
+ * leader, the stand-ins stop gracefully one at a time, and the leader moves their votes or shrinks the cluster (raft.md 9.6, 9.7). A process that wants a
+ * borrowed directory gets it immediately (`borrowed-directory.ts`).
+ */
+import { isLoopback, isOnMachine } from '../config/host-interface.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import { mayRunStandIns, standInConfig } from '../config/stand-in-config.ts';
+import { RAFT_PROFILES } from '../core/raft/config.ts';
+import type { NodeHandle } from '../handle/node-handle.ts';
+import { isBorrowed } from '../io/storage/borrowed-directory.ts';
+import { peekDirectory } from '../io/storage/data-directory.ts';
+import type { SlotChoice } from '../io/storage/data-slots.ts';
+import type { DirectoryLock } from '../io/storage/directory-lock.ts';
+import { borrowSlots, listSiblingSlots, returnSlot, type SiblingSlot } from '../io/storage/sibling-slots.ts';
+import { type ClusterId, type MemberId, nodeIdOf } from '../model/ids.ts';
+import type { NodeView } from '../model/node-view.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import { TAG_EP_SERF } from '../model/tags.ts';
+import { readFollowed } from './effect-runner.ts';
+import type { NodeRunner, NodeRunnerHooks } from './node-runner.ts';
+
+const POLL_MS = 100;
+/** An election, or a process manager's restart of a worker, gets this long before stand-ins start. */
+const LEADERLESS_MS = 1_500;
+const LEADERLESS_ELECTIONS = 3;
+/** Directories are searched again after a quarter of the outage so far, within these limits. */
+const SEARCH_MS_MIN = 500;
+const SEARCH_MS_MAX = 5_000;
+/** After this long without a leader, the known configuration may be outdated, so the logs of the other directories are read. */
+const READ_LOGS_AFTER_MS = 4_000;
+/** Stand-ins stay this long after an election. Workers that are still starting then find their votes, and no shrink is needed. */
+const LINGER_MS = 3_000;
+/** A directory is left alone for this long after another process asked for it, and after its stand-in failed. */
+const RECLAIMED_MS = 2_000;
+const FAILED_MS = 30_000;
+
+export interface StandInHooks {
+  /** The lock of the data directory, if the caller already holds it. */
+  readonly lock?: DirectoryLock;
+}
+
+interface StandInRunner extends Pick<NodeRunner, 'start' | 'stop' | 'handle'> {
+  /** Closes the node without leaving the cluster, so it keeps its vote. */
+  halt(): Promise<void>;
+}
+
+export interface StandInsOptions {
+  readonly handle: NodeHandle;
+  readonly dataDir: string | undefined;
+  /** The host's settings, with its current addresses. */
+  readonly config: () => NodeConfig;
+  readonly logger: Logger;
+  /** `LocalNode`, which imports this module. */
+  readonly Node: new (
+    config: NodeConfig,
+    hooks: NodeRunnerHooks & StandInHooks,
+  ) => StandInRunner;
+}
+
+interface Host extends StandInsOptions {
+  readonly dataDir: string;
+  /** The cluster that the host followed before it was restarted. */
+  readonly followed: ClusterId | undefined;
+}
+
+/** Runs stand-ins whenever the node needs them. Resolves with the function that ends this. */
+export async function runStandIns(options: StandInsOptions): Promise<() => Promise<void>> {
+  const { dataDir, config } = options;
+  if (dataDir === undefined || !mayRunStandIns(config())) return async () => undefined;
+  const standIns = new StandIns({ ...options, dataDir, followed: await readFollowed(dataDir) });
+  return () => standIns.close();
+}
+
+interface StandIn {
+  readonly slot: SiblingSlot & SlotChoice;
+  readonly node: StandInRunner;
+  /** Set once it stops. Resolves when its directory is free. */
+  ended?: Promise<void>;
+}
+
+class StandIns {
+  readonly #host: Host;
+  readonly #running: Map<string, StandIn> = new Map();
+  /** By directory: until when it is left alone. */
+  readonly #avoided: Map<string, number> = new Map();
+  /** Directories whose logs were read during this outage, and named no vote. */
+  readonly #withoutVote: Set<string> = new Set();
+  readonly #unsubscribe: () => void;
+  #timer: NodeJS.Timeout | undefined;
+  #hasLeader = false;
+  /** When `#hasLeader` last changed. */
+  #since: number;
+  #searchAt = 0;
+  #search: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(host: Host) {
+    this.#host = host;
+    this.#since = host.handle.now();
+    this.#unsubscribe = host.handle.subscribe(({ kind }) => {
+      if (kind === 'leaderLost' || kind === 'stateChanged') this.#wake();
+    });
+    this.#wake();
+  }
+
+  /** The stand-ins keep their votes: another node on this machine runs them again if they are needed. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#unsubscribe();
+    clearTimeout(this.#timer);
+    await this.#search;
+    await Promise.all([...this.#running.values()].map((standIn) => this.#end(standIn, standIn.node.halt())));
+  }
+
+  #wake(): void {
+    this.#timer ??= setTimeout(() => this.#poll(), POLL_MS);
+  }
+
+  /** A node that has a leader and no stand-ins does not poll. */
+  #poll(): void {
+    this.#timer = undefined;
+    const { handle } = this.#host;
+    const [view, now] = [handle.view(), handle.now()];
+    if (this.#hasLeader !== (view.leader !== undefined)) {
+      this.#hasLeader = !this.#hasLeader;
+      this.#since = now;
+      this.#withoutVote.clear();
+    }
+    for (const standIn of this.#running.values()) if (!isBorrowed(standIn.slot.path)) this.#handBack(standIn);
+    if (!this.#hasLeader) this.#searchIfDue(view, now);
+    else if (now - this.#since >= LINGER_MS) this.#retireOne(view);
+    if (!this.#hasLeader || this.#running.size > 0 || this.#search !== undefined) this.#wake();
+  }
+
+  #searchIfDue(view: NodeView, now: number): void {
+    const outageMs = now - this.#since;
+    const { electionMs } = RAFT_PROFILES[this.#host.config().raftProfile];
+    if (outageMs < Math.max(LEADERLESS_MS, LEADERLESS_ELECTIONS * electionMs)) return;
+    if (this.#search !== undefined || now < this.#searchAt || !lacksVoters(view)) return;
+    this.#searchAt = now + Math.min(SEARCH_MS_MAX, Math.max(SEARCH_MS_MIN, outageMs / 4));
+    this.#search = this.#startMissing(view, outageMs)
+      .catch((error: unknown) => {
+        this.#searchAt = now + FAILED_MS;
+        this.#log('warn', `cannot search this machine for the directories of missing voters: ${String(error)}`);
+      })
+      .finally(() => {
+        this.#search = undefined;
+      });
+  }
+
+  async #startMissing(view: NodeView, outageMs: number): Promise<void> {
+    const { handle, dataDir, followed } = this.#host;
+    let clusterId = view.clusterId ?? followed;
+    const voters = this.#knownVoters(view);
+    const readsLogs = voters.size === 0 || outageMs >= READ_LOGS_AFTER_MS;
+    const isOurs = (slot: SiblingSlot): boolean => slot.clusterId === (clusterId ?? slot.clusterId);
+    const candidates = listSiblingSlots(dataDir)
+      .filter((slot) => isOurs(slot) && !hasMovedAway(slot.member, view))
+      .filter(({ path }) => !this.#running.has(path) && (this.#avoided.get(path) ?? 0) <= handle.now())
+      .filter(({ path, member }) => voters.has(member) || (readsLogs && !this.#withoutVote.has(path)));
+    const borrowed = await borrowSlots(candidates, (slot) => {
+      const isWanted = isOurs(slot) && (voters.has(slot.member) || peekDirectory(slot.path).mayVote);
+      if (isWanted) clusterId = slot.clusterId;
+      else this.#withoutVote.add(slot.path);
+      return isWanted;
+    });
+    for (const slot of borrowed) {
+      if (this.#isClosed) returnSlot(slot);
+      else this.#start(slot, view);
+    }
+  }
+
+  /** A stand-in's log may have a newer configuration than the host's. */
+  #knownVoters(own: NodeView): ReadonlySet<MemberId> {
+    const views = [own, ...[...this.#running.values()].flatMap(({ node }) => node.handle?.view() ?? [])];
+    return new Set(views.flatMap(({ configuration }) => [...configuration.voters, ...configuration.votersOutgoing]));
+  }
+
+  #start(slot: SiblingSlot & SlotChoice, view: NodeView): void {
+    const { config, Node, handle } = this.#host;
+    const hostGossip = view.endpoints.get(TAG_EP_SERF) ?? config().endpoints.serf.advertise;
+    const onFailed = (reason: string): void => {
+      if (standIn.ended !== undefined) return;
+      this.#avoided.set(slot.path, handle.now() + FAILED_MS);
+      this.#log('warn', `the stand-in for voter ${nodeIdOf(slot.member)} failed: ${reason}`);
+      void this.#end(standIn, node.halt());
+    };
+    const node = new Node(standInConfig(config(), { dataDir: slot.path, hostId: view.id, hostGossip }), {
+      lock: slot.lock,
+      // Deferred, because the node is still in the call that stops it.
+      onEvent: (event) => void (event.kind === 'stopped' && setImmediate(onFailed, event.reason)),
+    });
+    const standIn: StandIn = { slot, node };
+    this.#running.set(slot.path, standIn);
+    const what = `this process temporarily runs voter ${nodeIdOf(slot.member)} from ${slot.path}`;
+    this.#log('info', `the cluster has no leader, so ${what}`);
+    node.start().catch((error: unknown) => onFailed(error instanceof Error ? error.message : String(error)));
+  }
+
+  /** Also interrupts a graceful stop. */
+  #handBack(standIn: StandIn): void {
+    const { path, member } = standIn.slot;
+    this.#avoided.set(path, this.#host.handle.now() + RECLAIMED_MS);
+    if (standIn.ended === undefined)
+      this.#log('info', `stopping the stand-in for voter ${nodeIdOf(member)}, because another process needs ${path}`);
+    void this.#end(standIn, standIn.node.halt());
+  }
+
+  /** A stand-in that leads goes last, so that leadership moves only once. */
+  #retireOne({ leader }: NodeView): void {
+    const all = [...this.#running.values()];
+    if (all.some(({ ended }) => ended !== undefined)) return;
+    const standIn = all.find(({ slot }) => nodeIdOf(slot.member) !== leader) ?? all[0];
+    if (standIn === undefined) return;
+    this.#log('info', `stopping the stand-in for voter ${nodeIdOf(standIn.slot.member)}: the cluster has a leader`);
+    void this.#end(standIn, standIn.node.stop());
+  }
+
+  #end(standIn: StandIn, closing: Promise<void>): Promise<void> {
+    const { slot } = standIn;
+    const closed = closing.catch((error: unknown) => this.#log('warn', `cannot close ${slot.path}: ${String(error)}`));
+    standIn.ended ??= closed
+      .then(() => returnSlot(slot))
+      .catch((error: unknown) => this.#log('warn', `cannot release ${slot.path}: ${String(error)}`))
+      .finally(() => this.#running.delete(slot.path));
+    return standIn.ended;
+  }
+
+  #log(level: 'info' | 'warn', text: string): void {
+    this.#host.logger.log(level, 'standIn', { text });
+  }
+}
+
+/** False while the node still checks for copies of its data, and in states that more voters would not end. */
+function lacksVoters({ clusterId, waiting, isRemoved, minVoters = 0 }: NodeView): boolean {
+  if (isRemoved === true || minVoters > 1) return false;
+  return clusterId === undefined || (waiting !== undefined && waiting.reason !== 'conflict');
+}
+
+/** Gossip last saw the node on another machine, so the directory here is an old copy, which may lack votes and entries. */
+function hasMovedAway(member: MemberId, { members }: NodeView): boolean {
+  const host = members.find(({ name }) => name === nodeIdOf(member))?.address.host;
+  return host !== undefined && !isLoopback(host) && !isOnMachine(host);
+}

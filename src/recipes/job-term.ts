@@ -1,0 +1,42 @@
+/** The term under which a job runs, and whether the job was interrupted. */
+import type { Hold, Term } from './hold.ts';
+
+export class JobTerm {
+  readonly #hold: Hold;
+  readonly #signal: AbortSignal;
+  #isObserved = false;
+
+  /** The job's signal fires when the hold is lost, or when `stopped` fires. */
+  constructor(hold: Hold, stopped: AbortSignal) {
+    this.#hold = hold;
+    this.#signal = AbortSignal.any([hold.signal, stopped]);
+  }
+
+  get isAborted(): boolean {
+    return this.#signal.aborted;
+  }
+
+  /**
+   * A job that honours its signal may return normally with its work half done, so its result does not count after an abort. A job that has used
+   * neither `signal` nor `held` cannot have ended early because of them.
+   */
+  get mayHaveEndedEarly(): boolean {
+    return this.#isObserved && this.isAborted;
+  }
+
+  /** Adds the properties of a {@link Term} to the job's argument. */
+  addTo<Fields extends object>(fields: Fields): Fields & Term {
+    const observe = (): AbortSignal => {
+      this.#isObserved = true;
+      return this.#signal;
+    };
+    return {
+      ...fields,
+      token: this.#hold.token,
+      get signal(): AbortSignal {
+        return observe();
+      },
+      held: () => !observe().aborted && this.#hold.held(),
+    };
+  }
+}

@@ -1,0 +1,132 @@
+/** One delivery of a queue's item, and the ways in which it ends. */
+import { utf8 } from '../base/bytes.ts';
+import type { Revision, StoreOperation } from '../model/kv.ts';
+import type { Context } from './context.ts';
+import { LostError, WorkFailedError } from './errors.ts';
+import { describeError, type ErrorListener } from './failure-reports.ts';
+import type { KeyEntry } from './follow.ts';
+import { type Hold, lossOf, type Term } from './hold.ts';
+import { isOutage } from './patience.ts';
+import { formatLog, type QueueKeys } from './queue-keys.ts';
+import { backoffMs, type RetryOptions } from './retry-policy.ts';
+import { deleting, putting, unchanged } from './store.ts';
+
+/** For an item that cannot be moved to the failed ones, so that it does not block the queue. */
+const PARKED_MS = 60_000;
+const RELEASED = 'it was released before it was done';
+
+export interface QueueSettings extends RetryOptions {
+  readonly name: string;
+  readonly keys: QueueKeys;
+  readonly maxAttempts: number;
+  readonly report: ErrorListener;
+}
+
+export interface Delivery {
+  readonly id: string;
+  readonly entry: KeyEntry;
+  readonly attempt: number;
+  /** Holds the item's key in `taken/`. Its release deletes that key only if nothing has changed it. */
+  readonly claim: Hold;
+}
+
+export class QueueItem implements Term, AsyncDisposable {
+  /** The same in every attempt, so it can serve as an idempotency key. */
+  readonly id: string;
+  readonly value: Uint8Array;
+  /** `value` as UTF-8 text. */
+  readonly text: string;
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+  readonly #context: Context;
+  readonly #queue: QueueSettings;
+  readonly #claim: Hold;
+  #ending: 'done' | 'released' | undefined;
+
+  constructor(context: Context, queue: QueueSettings, { id, entry, attempt, claim }: Delivery) {
+    this.id = id;
+    this.value = entry.value;
+    this.text = entry.text;
+    this.attempt = attempt;
+    this.#context = context;
+    this.#queue = queue;
+    this.#claim = claim;
+  }
+
+  get token(): Revision {
+    return this.#claim.token;
+  }
+
+  get signal(): AbortSignal {
+    return this.#claim.signal;
+  }
+
+  held(): boolean {
+    return this.#ending === undefined && this.#claim.held();
+  }
+
+  /** Removes the item. Rejects with a LostError when another process may have it already. */
+  async done(): Promise<void> {
+    if (this.#ending === 'done') return;
+    if (this.#ending === 'released') throw new LostError('the item was already released');
+    const { key, token } = this.#claim;
+    if (!(await this.#context.write([unchanged(key, token)], this.#deletions()))) throw lossOf(this.#claim);
+    this.#ending = 'done';
+    await this.#claim.release();
+  }
+
+  /** Ends the attempt as failed, unless the item is done. It is delivered again after its back-off, or given up after its last attempt. Never rejects. */
+  async fail(error?: unknown): Promise<void> {
+    if (this.#ending !== undefined) return;
+    this.#ending = 'released';
+    try {
+      if (this.#claim.held()) await this.#recordFailure(error === undefined ? RELEASED : describeError(error));
+    } catch (problem) {
+      // The attempt is counted already; only its back-off and its error text are lost.
+      if (!isOutage(problem) && !this.#context.closed.aborted) this.#queue.report(problem);
+    }
+    await this.#claim.release();
+  }
+
+  /** {@link fail} without an error. */
+  async release(): Promise<void> {
+    await this.fail();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release();
+  }
+
+  async #recordFailure(error: string): Promise<void> {
+    const { name, keys, maxAttempts, report } = this.#queue;
+    const log = formatLog({ attempts: this.attempt, error });
+    if (this.attempt < maxAttempts) return await this.#delay(backoffMs(this.attempt, this.#queue), log);
+    const copies = [putting(`${keys.failed}${this.id}`, this.value), putting(`${keys.errors}${this.id}`, log)];
+    try {
+      await this.#writeIfClaimed([...copies, ...this.#deletions()]);
+    } catch (problem) {
+      if (!isOutage(problem)) await this.#delay(PARKED_MS, log);
+      throw problem;
+    }
+    report(new WorkFailedError(`gave up on item ${this.id} of queue ${name} after attempt ${this.attempt}: ${error}`));
+  }
+
+  async #delay(ms: number, log: Uint8Array): Promise<void> {
+    const { key } = this.#claim;
+    const lease = ms === 0 ? undefined : await this.#context.grantTimer(ms);
+    const taken = lease === undefined ? deleting(key) : putting(key, utf8('back-off'), lease);
+    await this.#writeIfClaimed([taken, putting(`${this.#queue.keys.attempts}${this.id}`, log)]);
+  }
+
+  /** Every such write changes the claim, so a repeated request has no effect. */
+  async #writeIfClaimed(success: readonly StoreOperation[]): Promise<void> {
+    const compares = [unchanged(this.#claim.key, this.token)];
+    const { succeeded, isRepeated } = await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
+    if (!succeeded && !isRepeated) throw lossOf(this.#claim);
+  }
+
+  #deletions(): StoreOperation[] {
+    const { items, attempts, taken } = this.#queue.keys;
+    return [items, attempts, taken].map((prefix) => deleting(`${prefix}${this.id}`));
+  }
+}

@@ -1,0 +1,30 @@
+/** How often failed work is attempted, and how long it waits in between. */
+import { type ArgumentChecks, callback, optional, wholeNumber } from '../base/arguments.ts';
+
+const RETRY_DELAY_MS = 1_000;
+const RETRY_DELAY_MS_MAX = 86_400_000;
+/** The delay stops growing at this multiple of the first one. */
+const GROWTH_MAX = 64;
+
+export interface RetryOptions {
+  /**
+   * The number of failed attempts after which the work is given up. Default: 10 for a queue; for a schedule, 5 with
+   * `catchUp` and otherwise 1.
+   */
+  readonly maxAttempts?: number;
+  /**
+   * The delay before the second retry, in milliseconds; the first retry starts immediately. The delay then doubles, up
+   * to 64 times this value. Default: 1,000.
+   */
+  readonly retryDelayMs?: number;
+}
+
+export const RETRY_CHECKS: ArgumentChecks = {
+  maxAttempts: optional(wholeNumber(1)),
+  retryDelayMs: optional(wholeNumber(0, RETRY_DELAY_MS_MAX)),
+  onError: optional(callback),
+};
+
+export function backoffMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
+  return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
+}

@@ -1,0 +1,98 @@
+/**
+ * Decides whether this process starts a planned time, also when the processes' clocks disagree. Nobody can tell whose clock is wrong, so each process
+ * trusts its own, and the record's history keeps a time from running twice. If no run starts for a whole period, a process starts one in any case.
+ */
+import type { Revision } from '../model/kv.ts';
+import type { Context } from './context.ts';
+import { ClockSkewError } from './errors.ts';
+import type { ErrorListener } from './failure-reports.ts';
+import { type RunRecord, type Span, spanAround, spanBefore } from './run-record.ts';
+
+/** Clocks that differ by less count as equal. */
+const SKEW_MS_MAX = 5_000;
+/** A run that started this long before its time is repeated at its time, unless its process is still there. Vixie cron has the same limit for steps. */
+const EARLY_MS_MAX = 3 * 3_600_000;
+const REPORT_EVERY_MS = 3_600_000;
+
+export interface Candidate {
+  readonly at: number;
+  /** The time of this process. */
+  readonly now: number;
+  /** `at` has come while this process was waiting, and is the next planned time after that of the record. */
+  readonly isSuccessor: boolean;
+  /** From the record's time to the next planned time. */
+  readonly periodMs: number;
+}
+
+export class RunArbiter {
+  readonly #context: Context;
+  readonly #report: ErrorListener;
+  #revision: Revision = 0;
+  /** Monotonic, like `#reportedAt`. */
+  #changedAt = 0;
+  #reportedAt = Number.NEGATIVE_INFINITY;
+  /** The wall clock minus the monotonic clock. */
+  #offset: number;
+
+  constructor(context: Context, report: ErrorListener) {
+    this.#context = context;
+    this.#report = report;
+    this.#offset = context.clocks.wall() - context.clocks.monotonic();
+  }
+
+  /** For how long this process has seen the same record. */
+  get unchangedMs(): number {
+    return this.#context.clocks.monotonic() - this.#changedAt;
+  }
+
+  /** Whether the clock of this process was set since the last call. A step is reported. */
+  takeStep(): boolean {
+    const { clocks, me } = this.#context;
+    const offset = clocks.wall() - clocks.monotonic();
+    const stepMs = offset - this.#offset;
+    this.#offset = offset;
+    if (Math.abs(stepMs) <= SKEW_MS_MAX) return false;
+    const jump = `${Math.round(Math.abs(stepMs) / 1_000)} s ${stepMs > 0 ? 'forward' : 'back'}`;
+    this.#report(new ClockSkewError(`the clock of ${me} jumped ${jump}, to ${formatTime(clocks.wall())}`));
+    return true;
+  }
+
+  /** Called after each read of the record, with the revision of its last change. Reports a run that lies in the future. */
+  observe(record: RunRecord | undefined, revision: Revision, now: number): void {
+    const monotonic = this.#context.clocks.monotonic();
+    if (revision !== this.#revision) this.#changedAt = monotonic;
+    this.#revision = revision;
+    if (record === undefined || record.at <= now + SKEW_MS_MAX || monotonic - this.#reportedAt < REPORT_EVERY_MS)
+      return;
+    this.#reportedAt = monotonic;
+    const started = `${record.by || 'another process'} has started the run of ${formatTime(record.at)}`;
+    const here = `the clock of ${this.#context.me} shows only ${formatTime(now)}`;
+    this.#report(new ClockSkewError(`${started}, but ${here}: one of the two clocks is or was wrong`));
+  }
+
+  /** The time until the record counts as abandoned, because the run after it is overdue by any clock. */
+  untilAbandonedMs(periodMs: number): number {
+    return periodMs + SKEW_MS_MAX - this.unchangedMs;
+  }
+
+  async mayStart(record: RunRecord | undefined, { at, now, isSuccessor, periodMs }: Candidate): Promise<boolean> {
+    if (record === undefined || isSuccessor) return true;
+    if (this.untilAbandonedMs(periodMs) <= 0 && now - at <= 2 * SKEW_MS_MAX) return true;
+    if (record.at === at && at - (now - this.unchangedMs) > EARLY_MS_MAX)
+      return !(await this.#context.isOtherSessionAlive(record.lease));
+    if (spanAround(record.history, at) !== undefined) return false;
+    if (record.at < at) return true;
+    if (record.at <= now + SKEW_MS_MAX) return false;
+    // The record is in the future, and nobody has run `at`. This process defers only to a living one whose clock has a longer history of runs.
+    if (lengthOf(spanAround(record.history, record.at)) <= lengthOf(spanBefore(record.history, at))) return true;
+    return !(await this.#context.isOtherSessionAlive(record.lease));
+  }
+}
+
+export function formatTime(at: number): string {
+  return new Date(at).toISOString();
+}
+
+function lengthOf([from, to]: Span = [0, 0]): number {
+  return to - from;
+}

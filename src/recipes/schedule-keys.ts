@@ -1,0 +1,242 @@
+/** The keys of one schedule, and every change to them. Processes of 0.2.0 use `last` and `running` in the same way. */
+import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
+import { entryOf } from '../handle/kv-entries.ts';
+import type { Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
+import type { Context } from './context.ts';
+import { Hold } from './hold.ts';
+import { formatTime } from './run-arbiter.ts';
+import {
+  addToHistory,
+  formatRecord,
+  isInteger,
+  parseDetails,
+  parseRecord,
+  type RunRecord,
+  spanBefore,
+} from './run-record.ts';
+import { created, deleting, putting, reading, unchanged } from './store.ts';
+
+/** Older failed runs are deleted. */
+const FAILED_RUNS_MAX = 100;
+
+/** A planned time whose latest attempt did not finish. */
+export interface FailedRun {
+  readonly at: Date;
+  /** `failed`: the job threw. `aborted`: it was stopped, lost its lease, or its process died. */
+  readonly state: 'failed' | 'aborted';
+  readonly attempts: number;
+  readonly error: string;
+  /** Asks for one more attempt, in any process that has the schedule. The entry disappears when that attempt finishes. */
+  retry(): Promise<void>;
+  /** Deletes the entry. */
+  remove(): Promise<void>;
+}
+
+export interface ScheduleState {
+  /** Of the store at the read. */
+  readonly revision: Revision;
+  readonly record: RunRecord | undefined;
+  /** The revision of the record's last change; 0 without one. */
+  readonly recordRevision: Revision;
+  /** The token of the run in progress; 0 without one. */
+  readonly runningToken: Revision;
+  /** The oldest time for which {@link FailedRun.retry} was called. */
+  readonly requested: number | undefined;
+}
+
+export interface Attempt {
+  readonly hold: Hold;
+  readonly record: RunRecord;
+  /** Started by {@link FailedRun.retry}: its record is not the schedule's latest. */
+  readonly isRequested: boolean;
+}
+
+export type Outcome =
+  | { readonly state: 'done' }
+  /** `isFailure`: it counts against the limit of attempts. */
+  | { readonly state: 'failed' | 'aborted'; readonly error: string; readonly isFailure: boolean };
+
+type Unclaimed = Omit<RunRecord, 'state' | 'by' | 'lease' | 'process'>;
+
+export class ScheduleKeys {
+  /** All keys that a waiting process watches start with it. */
+  readonly prefix: string;
+  readonly #context: Context;
+  readonly #name: string;
+  readonly #last: string;
+  readonly #running: string;
+  readonly #requests: string;
+  /** Outside `prefix`, which is read before every run. */
+  readonly #failed: string;
+
+  constructor(context: Context, name: string) {
+    this.#context = context;
+    this.#name = name;
+    this.prefix = context.room('schedule', name);
+    this.#last = `${this.prefix}last`;
+    this.#running = `${this.prefix}running`;
+    this.#requests = `${this.prefix}retry/`;
+    this.#failed = context.room('schedule-failed', name);
+  }
+
+  async read(): Promise<ScheduleState> {
+    const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.prefix }));
+    const entries = kvs.map(entryOf);
+    const last = entries.find(({ keyText }) => keyText === this.#last);
+    return {
+      revision,
+      record: last && parseRecord(last.text),
+      recordRevision: last?.modRevision ?? 0,
+      runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
+      requested: entries.map(({ keyText }) => timeIn(keyText, this.#requests)).find((at) => at !== undefined),
+    };
+  }
+
+  /** Starts a planned time. Like the other claims, it resolves with undefined when another process was faster. `joinsFrom`: see `addToHistory`. */
+  claim(state: ScheduleState, at: number, joinsFrom: number): Promise<Attempt | undefined> {
+    const { record } = state;
+    const history = record?.history ?? [];
+    const before = spanBefore(history, at)?.[1] ?? at - 1;
+    const isLatest = record !== undefined && record.at < at && record.at >= before;
+    const missedAfter = isLatest && record.state !== 'done' ? record.missedAfter : before;
+    const isRepeated = history.some(([from, to]) => from <= at && at <= to);
+    return this.#claim(state, {
+      ...{ at, attempt: 1, failures: 0, history: addToHistory(history, at, joinsFrom) },
+      missedAfter: isRepeated ? at - 1 : missedAfter,
+    });
+  }
+
+  claimAgain(state: ScheduleState, record: RunRecord): Promise<Attempt | undefined> {
+    return this.#claim(state, { ...record, attempt: record.attempt + 1 });
+  }
+
+  async claimRequested(state: ScheduleState, at: number): Promise<Attempt | undefined> {
+    const [entry] = (await this.#context.store.read(reading(this.#failedKey(at)))).kvs;
+    const attempt = (entry === undefined ? 0 : this.#parseFailed(at, entryOf(entry).text).attempts) + 1;
+    return await this.#claim(
+      state,
+      { at, attempt, failures: 0, missedAfter: at - 1, history: [] },
+      this.#requestKey(at),
+    );
+  }
+
+  /** Records how an attempt ended, also after its lease was lost, and lets the next one start. Safe to repeat. */
+  async finish({ hold, record, isRequested }: Attempt, outcome: Outcome): Promise<void> {
+    for (let isWritten = false; !isWritten; ) {
+      const state = await this.read();
+      const latest = state.record?.at === record.at ? state.record : undefined;
+      const isOwn = latest?.lease === record.lease && latest.attempt === record.attempt;
+      const operations = state.runningToken === hold.token ? [deleting(this.#running)] : [];
+      if (outcome.state === 'done') {
+        operations.push(deleting(this.#failedKey(record.at)), deleting(this.#requestKey(record.at)));
+        if (latest !== undefined) operations.push(this.#putRecord({ ...latest, state: 'done' }));
+      } else if (isRequested) operations.push(this.#putFailed(record, outcome));
+      else if (isOwn) operations.push(...this.#recordUnfinished(record, outcome));
+      isWritten = await this.#writeUnlessChanged(state, operations);
+    }
+    if (outcome.state !== 'done') await this.#trimFailed();
+  }
+
+  /** For a record that says `begun` while nobody runs it, though its lease may still be valid. False when another process has changed it first. */
+  async markAborted(state: ScheduleState, record: RunRecord, error: string): Promise<boolean> {
+    const operations = this.#recordUnfinished(record, { state: 'aborted', error, isFailure: true });
+    if (state.runningToken !== 0) operations.push(deleting(this.#running));
+    if (!(await this.#writeUnlessChanged(state, operations))) return false;
+    await this.#trimFailed();
+    return true;
+  }
+
+  /** The oldest first. */
+  async failed(): Promise<FailedRun[]> {
+    const { kvs } = await this.#context.store.read(reading({ prefix: this.#failed }));
+    return kvs.map(entryOf).flatMap(({ keyText, text }) => {
+      const at = timeIn(keyText, this.#failed);
+      return at === undefined ? [] : [this.#parseFailed(at, text)];
+    });
+  }
+
+  async #claim(state: ScheduleState, unclaimed: Unclaimed, requestKey?: string): Promise<Attempt | undefined> {
+    const { me, processes } = this.#context;
+    const session = await this.#context.session();
+    const record: RunRecord = {
+      ...unclaimed,
+      state: 'begun',
+      by: me,
+      lease: session.lease,
+      process: processes?.ownId() ?? '',
+    };
+    const isRequested = requestKey !== undefined;
+    const pending = isRequested ? [exists(requestKey)] : [];
+    const { succeeded, revision } = await session.commit(
+      [...this.#unchangedSince(state), ...pending],
+      [isRequested ? deleting(requestKey) : this.#putRecord(record), putting(this.#running, utf8(me), session.lease)],
+    );
+    if (!succeeded) return undefined;
+    return { hold: new Hold({ name: this.#name, session, key: this.#running, token: revision }), record, isRequested };
+  }
+
+  /** Needs no lease, which may be lost. */
+  async #writeUnlessChanged(state: ScheduleState, success: readonly StoreOperation[]): Promise<boolean> {
+    const compares = this.#unchangedSince(state);
+    return (await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] })).succeeded;
+  }
+
+  #unchangedSince({ recordRevision, runningToken }: ScheduleState): StoreCompare[] {
+    return [unchanged(this.#last, recordRevision), created(this.#running, runningToken)];
+  }
+
+  #recordUnfinished(record: RunRecord, outcome: Exclude<Outcome, { state: 'done' }>): StoreOperation[] {
+    const failures = record.failures + (outcome.isFailure ? 1 : 0);
+    return [this.#putRecord({ ...record, state: outcome.state, failures }), this.#putFailed(record, outcome)];
+  }
+
+  #putRecord(record: RunRecord): StoreOperation {
+    return putting(this.#last, utf8(formatRecord(record)));
+  }
+
+  #putFailed({ at, attempt }: RunRecord, { state, error }: Exclude<Outcome, { state: 'done' }>): StoreOperation {
+    return putting(this.#failedKey(at), utf8(JSON.stringify({ state, attempts: attempt, error })));
+  }
+
+  #parseFailed(at: number, text: string): FailedRun {
+    const { state, attempts, error } = parseDetails(text);
+    const [failedKey, requestKey] = [this.#failedKey(at), this.#requestKey(at)];
+    return {
+      at: new Date(at),
+      state: state === 'aborted' ? state : 'failed',
+      attempts: isInteger(attempts) ? attempts : 1,
+      error: typeof error === 'string' ? error : '',
+      retry: async () => void (await this.#context.write([exists(failedKey)], [putting(requestKey, EMPTY_BYTES)])),
+      remove: async () => void (await this.#context.write([], [deleting(failedKey), deleting(requestKey)])),
+    };
+  }
+
+  async #trimFailed(): Promise<void> {
+    const { store } = this.#context;
+    const oldestFirst = { keysOnly: true, target: 'createRevision', order: 'ascend' } as const;
+    const { kvs } = await store.read(reading({ prefix: this.#failed }, oldestFirst));
+    const success = kvs
+      .slice(0, -FAILED_RUNS_MAX)
+      .slice(0, FAILED_RUNS_MAX)
+      .map((kv) => deleting(entryOf(kv).keyText));
+    if (success.length > 0) await store.txn({ kind: 'txn', compares: [], success, failure: [] });
+  }
+
+  #failedKey(at: number): string {
+    return `${this.#failed}${formatTime(at)}`;
+  }
+
+  #requestKey(at: number): string {
+    return `${this.#requests}${formatTime(at)}`;
+  }
+}
+
+function exists(key: string): StoreCompare {
+  return { ...created(key, 0), relation: 'greater' };
+}
+
+/** Undefined unless the key is the prefix and a time, exactly as this file writes it. */
+function timeIn(key: string, prefix: string): number | undefined {
+  const at = Date.parse(key.slice(prefix.length));
+  return !Number.isNaN(at) && key === `${prefix}${formatTime(at)}` ? at : undefined;
+}

@@ -1,0 +1,85 @@
+/** TLS for connections to the store: from certificate files, from a credential, or with the certificate of an embedded node. */
+import { randomInt } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
+import * as grpc from '@grpc/grpc-js';
+import { InvalidArgumentError } from '../base/arguments.ts';
+import type { ClusterCredentials } from '../client/client-options.ts';
+import { CurrentCredentials } from '../client/current-credentials.ts';
+import type { Credential } from '../io/tls/credential-file.ts';
+import { type ClusterTls, clusterTls } from '../io/tls/secure-options.ts';
+import { EtcdCertificates } from '../io/transport/etcd-certificates.ts';
+import { parseEndpoint } from '../model/endpoint.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import type { ResolvedSource } from './source.ts';
+
+/** How often a credential or the certificate of a node is checked for renewal, while requests are sent. */
+const CHECK_EVERY_MS = 100;
+
+export const NO_LOG: Logger = { log: () => undefined, child: () => NO_LOG };
+
+export interface StoreTls {
+  /** For new connections. Returns the same object until the certificates change. */
+  credentials(): grpc.ChannelCredentials;
+  close(): void;
+}
+
+/** Rejects with an InvalidArgumentError when the certificates cannot be used. */
+export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
+  const { endpoints, credentials, nodeTls } = source;
+  if (!endpoints.some((endpoint) => endpoint.startsWith('https:'))) {
+    const insecure = grpc.credentials.createInsecure();
+    return { credentials: () => insecure, close: () => undefined };
+  }
+  try {
+    if (nodeTls !== undefined) return polled(nodeTls);
+    if (credentials !== undefined && credentials.authorities.length > 0) return polled(renewing(credentials));
+    return await fromFiles(source);
+  } catch (error) {
+    const what = credentials === undefined ? 'certificate files' : 'credentials';
+    const why = error instanceof Error ? error.message : String(error);
+    throw new InvalidArgumentError(`the ${what} cannot be used: ${why}`, { cause: error });
+  }
+}
+
+async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
+  const certificates = await EtcdCertificates.open(source, NO_LOG);
+  let { credentials } = certificates;
+  certificates.onChange = (changed) => {
+    credentials = changed;
+  };
+  return { credentials: () => credentials, close: () => certificates[Symbol.dispose]() };
+}
+
+/** A credential of `funkctl login` is read again when its file changes, and is renewed at the management addresses that it names. */
+function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
+  const current = new CurrentCredentials(given);
+  const management = (given.endpoints ?? []).map((endpoint) => parseEndpoint(endpoint));
+  return () => {
+    const at = management.length === 0 ? undefined : management[randomInt(management.length)];
+    if (at !== undefined) current.onUse(at);
+    return clusterTls(current.value ?? given);
+  };
+}
+
+/** When `read` returns nothing, as a stopped node does, the last settings stay in use. */
+function polled(read: () => ClusterTls | undefined): StoreTls {
+  let channel = grpc.credentials.createInsecure();
+  let loaded = '';
+  let checkAt = 0;
+  const credentials = (): grpc.ChannelCredentials => {
+    if (performance.now() < checkAt) return channel;
+    checkAt = performance.now() + CHECK_EVERY_MS;
+    const tls = read();
+    if (tls === undefined) return channel;
+    const { servername: _, checkServerIdentity, ...context } = tls;
+    const content = JSON.stringify(context);
+    if (content === loaded) return channel;
+    channel = grpc.credentials.createFromSecureContext(createSecureContext(context), {
+      ...(checkServerIdentity && { checkServerIdentity }),
+    });
+    loaded = content;
+    return channel;
+  };
+  credentials();
+  return { credentials, close: () => undefined };
+}

@@ -1,0 +1,44 @@
+/** Questions about the planned times of a schedule, in milliseconds since 1970. */
+import { InvalidArgumentError } from '../base/arguments.ts';
+import type { CronTimes } from './cron.ts';
+
+const LOOK_BACK_MS = 4_000;
+
+export class Timetable {
+  readonly #times: CronTimes;
+
+  constructor(times: CronTimes) {
+    this.#times = times;
+  }
+
+  /** Infinity when there is none. */
+  next(after: number): number {
+    const time = this.#times.nextRun(new Date(after));
+    if (time === null) return Number.POSITIVE_INFINITY;
+    // The searches below would never end.
+    if (!(time instanceof Date && time.getTime() > after))
+      throw new InvalidArgumentError('times.nextRun(after) must return null or a Date later than its argument');
+    return time.getTime();
+  }
+
+  /** The newest planned time after one time and up to another. Looks back further and further, since there may be millions. */
+  newest(after: number, upTo: number): number | undefined {
+    const first = this.next(after);
+    if (first > upTo) return undefined;
+    if (this.next(first) > upTo) return first;
+    for (let backMs = LOOK_BACK_MS; ; backMs *= 4) {
+      const from = Math.max(after, upTo - backMs);
+      let newest: number | undefined;
+      for (let time = this.next(from); time <= upTo; time = this.next(time)) newest = time;
+      if (newest !== undefined || from === after) return newest;
+    }
+  }
+
+  /** The first `limit` planned times between two times. */
+  between(after: number, before: number, limit: number): Date[] {
+    const times: Date[] = [];
+    for (let time = this.next(after); time < before && times.length < limit; time = this.next(time))
+      times.push(new Date(time));
+    return times;
+  }
+}

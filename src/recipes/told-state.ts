@@ -1,0 +1,26 @@
+/** A digest of the keys as a reader was told them. It shows whether the store still has the history that the reader followed. */
+import { createHash } from 'node:crypto';
+import { binaryText } from '../base/bytes.ts';
+import type { KeyValue, KvEvent } from '../model/kv.ts';
+
+export class ToldState {
+  readonly #digests: Map<string, string>;
+
+  constructor(kvs: readonly KeyValue[]) {
+    this.#digests = new Map(kvs.map((kv) => [binaryText(kv.key), digest(kv)]));
+  }
+
+  apply({ kind, kv }: KvEvent): void {
+    if (kind === 'put') this.#digests.set(binaryText(kv.key), digest(kv));
+    else this.#digests.delete(binaryText(kv.key));
+  }
+
+  matches(kvs: readonly KeyValue[]): boolean {
+    return kvs.length === this.#digests.size && kvs.every((kv) => this.#digests.get(binaryText(kv.key)) === digest(kv));
+  }
+}
+
+/** A restored etcd uses revisions again, so the value counts too. */
+function digest({ modRevision, value }: KeyValue): string {
+  return createHash('sha256').update(`${modRevision} `).update(value).digest('base64');
+}

@@ -1,0 +1,7 @@
+/** Reads the console's files in a checkout. The package has a generated module in its place: see `test/tools/bundle-code.mjs`. */
+import { readFile } from 'node:fs/promises';
+
+/** `name` is a file name such as `page.js.gz`. */
+export function readBuiltPage(name: string): Promise<Buffer> {
+  return readFile(new URL(`../../console/page/${name}`, import.meta.url));
+}

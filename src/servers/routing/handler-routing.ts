@@ -1,0 +1,167 @@
+/** Routing for the requests of an `http` server: served here, or forwarded to the owner of their shard. */
+import type { IncomingMessage, InformationEvent, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { finished } from 'node:stream';
+import type { Ownership } from '../../model/shard-map.ts';
+import { endToEnd, flatHeaders, formatHead, pairsOf, reasonPhrase } from './http-headers.ts';
+import { httpRefusal } from './http-refusal.ts';
+import type { HttpHost, ShardOf } from './http-routing.ts';
+import { incomingHead } from './incoming-head.ts';
+import { RequestTrace } from './request-trace.ts';
+import { RouteAbandonedError, RouteError } from './route-error.ts';
+import { servedHeaders } from './route-headers.ts';
+
+interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+}
+
+/** One `close` listener for each connection, however many requests are pipelined on it. */
+const closeListeners: WeakMap<Socket, Set<() => void>> = new WeakMap();
+
+/** Never rejects. */
+export async function serveRequest(
+  { router, bring }: HttpHost,
+  exchange: Exchange,
+  shardOf: ShardOf<IncomingMessage>,
+  handle: (request: IncomingMessage, response: ServerResponse, ownership: Ownership | undefined) => unknown,
+): Promise<void> {
+  const { request, response } = exchange;
+  const { method = 'GET' } = request;
+  let isHandled = false;
+  let earlierHeaders: readonly string[] = [];
+  const fail = (error: unknown): void => {
+    if (error instanceof RouteAbandonedError && !isHandled) return;
+    const refusal = isHandled
+      ? router.failures.inHandler(error, method)
+      : error instanceof RouteError
+        ? error
+        : router.failures.inForwarding(error, method);
+    try {
+      refuse(exchange, refusal, earlierHeaders);
+    } catch (failure) {
+      router.failures.report(failure, 'sending a refusal');
+      response.destroy();
+    }
+  };
+  try {
+    earlierHeaders = response.getHeaderNames();
+    // For example a write after the end, which would otherwise be an uncaught exception.
+    response.on('error', fail);
+    const { signal, whenOver } = watch(exchange);
+    // Middleware that listens to the body must not make it flow past while the owner is looked for.
+    const wasFlowing = request.readableFlowing === true;
+    if (wasFlowing) request.pause();
+    const head = incomingHead(request, shardOf, { signal, withBody: true });
+    const brought = await bring({ ...head, onInformation: (information) => inform(exchange, information) });
+    if (brought.kind === 'answered') return relay(brought.answer.message, exchange, fail);
+    const ownership = brought.kind === 'here' ? brought.ownership : undefined;
+    if (brought.kind === 'here') whenOver(brought.end);
+    for (const [name, value] of Object.entries(servedHeaders(router.self, ownership))) response.setHeader(name, value);
+    if (wasFlowing) request.resume();
+    isHandled = true;
+    await RequestTrace.continued(head.header, () => handle(request, response, ownership));
+  } catch (error) {
+    fail(error);
+  }
+}
+
+/** `signal`: the caller has gone before its request and response were complete. `whenOver`: the response has ended, in whatever way. */
+function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver: (end: () => void) => void } {
+  const gone = new AbortController();
+  let isOver = false;
+  let onOver: (() => void) | undefined;
+  const end = (): void => {
+    isOver = true;
+    onOver?.();
+  };
+  const abort = (): void => {
+    end();
+    if (!request.complete || !response.writableFinished) gone.abort();
+  };
+  if (request.socket.destroyed || response.destroyed) abort();
+  else {
+    // The response of a pipelined request gets no `close` while it waits for its turn, and an upload may outlast its response.
+    const unwatch = onClose(request.socket, abort);
+    response.once('close', () => {
+      if (response.writableFinished) end();
+      else abort();
+      if (request.complete) unwatch();
+      else request.once('end', unwatch);
+    });
+  }
+  const whenOver = (listener: () => void): void => {
+    if (isOver) listener();
+    else onOver = listener;
+  };
+  return { signal: gone.signal, whenOver };
+}
+
+function onClose(socket: Socket, listener: () => void): () => void {
+  const listeners = closeListeners.get(socket) ?? new Set();
+  if (!closeListeners.has(socket)) {
+    closeListeners.set(socket, listeners);
+    socket.once('close', () => {
+      for (const each of listeners) each();
+    });
+  }
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+/**
+ * Passes an interim response on. It is dropped for HTTP/1.0, which has none, and while the connection is busy with an earlier response or not being
+ * read. `writeEarlyHints` is not used, because it refuses valid links and repeated headers.
+ */
+function inform({ request, response }: Exchange, { statusCode, statusMessage, rawHeaders }: InformationEvent): void {
+  const { socket } = response;
+  if (statusCode === 100 || request.httpVersion !== '1.1' || response.headersSent) return;
+  if (socket === null || !socket.writable || socket.writableNeedDrain) return;
+  socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEnd(pairsOf(rawHeaders)))));
+}
+
+function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (error: unknown) => void): void {
+  const { statusCode = 502, statusMessage } = answer;
+  const headers = endToEnd(pairsOf(answer.rawHeaders));
+  const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
+  const coding = answer.headers['transfer-encoding'] ?? '';
+  // Only a chunked body has trailers; Node.js throws for the header on any other response.
+  if (!hasBody || !response.useChunkedEncodingByDefault || headers['content-length'] !== undefined)
+    delete headers['trailer'];
+  else if (/,\s*chunked$/i.test(coding)) headers['transfer-encoding'] = coding;
+  try {
+    response.writeHead(statusCode, reasonPhrase(statusCode, statusMessage), headers);
+    // The first event of a stream may be far off. `flushHeaders` would send them as UTF-8.
+    if (hasBody && !answer.complete && answer.readableLength === 0) response.write('', 'latin1');
+  } catch (error) {
+    answer.destroy();
+    throw error;
+  }
+  finished(answer, (broken) => {
+    // A truncated response must not look complete.
+    if (broken) return void response.destroy();
+    try {
+      if (answer.rawTrailers.length > 0) response.addTrailers(pairsOf(answer.rawTrailers));
+      response.end();
+    } catch (error) {
+      fail(error);
+    }
+  });
+  response.once('close', () => answer.destroy());
+  answer.pipe(response, { end: false });
+}
+
+/** `earlierHeaders`: those that middleware set before the router, such as CORS headers. They stay. */
+function refuse({ request, response }: Exchange, error: RouteError, earlierHeaders: readonly string[]): void {
+  if (response.writableEnded) return;
+  if (response.headersSent) {
+    response.destroy();
+    return;
+  }
+  for (const name of response.getHeaderNames()) if (!earlierHeaders.includes(name)) response.removeHeader(name);
+  const { status, headers, body } = httpRefusal(error);
+  // The connection cannot be reused if the rest of the body is not read, or if a failed attempt to respond has left its framing in doubt.
+  if (!request.complete || error.reason === 'handler-failed' || error.reason === 'not-forwardable')
+    response.setHeader('connection', 'close');
+  response.writeHead(status, reasonPhrase(status), headers).end(request.method === 'HEAD' ? undefined : body);
+}

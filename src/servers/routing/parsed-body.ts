@@ -1,0 +1,46 @@
+/** Encodes a body again that a parser such as `express.json()` has read, so that the same parser on the owner gets the same value. */
+import type { IncomingMessage } from 'node:http';
+import { RouteError } from './route-error.ts';
+
+export interface EncodedBody {
+  /** Not compressed. */
+  readonly bytes: Uint8Array;
+  readonly contentType: string | undefined;
+}
+
+const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i;
+const FORM_TYPE = /^application\/x-www-form-urlencoded\s*(?:;|$)/i;
+
+/** @throws {RouteError} when the request holds nothing from which its body can be restored. */
+export function encodeParsedBody(request: IncomingMessage): EncodedBody {
+  const { body, rawBody } = request as { readonly body?: unknown; readonly rawBody?: unknown };
+  const type = request.headers['content-type'];
+  // `rawBody` is where NestJS, and applications that verify signatures, keep the exact bytes.
+  const bytes = [rawBody, body].find((value) => value instanceof Uint8Array);
+  if (request.readableEnded && bytes !== undefined) return { bytes, contentType: type };
+  const text = request.readableEnded ? encodeText(request, body, type ?? '') : undefined;
+  if (text === undefined) {
+    const message = 'the body was read before the router got the request; put the router before the body parser';
+    throw new RouteError('not-forwardable', message);
+  }
+  return { bytes: Buffer.from(text), contentType: type?.replace(/(;\s*charset=)(?!"?utf-8)[^;]*/i, '$1utf-8') };
+}
+
+function encodeText({ headers }: IncomingMessage, body: unknown, type: string): string | undefined {
+  if (body === undefined) return undefined;
+  if (typeof body === 'string') {
+    // A text parser keeps the length. A JSON parser that accepts a bare string has removed its quotes.
+    const length = headers['content-encoding'] === undefined ? Number(headers['content-length']) : Number.NaN;
+    return JSON_TYPE.test(type) && length >= Buffer.byteLength(body) + 2 ? JSON.stringify(body) : body;
+  }
+  if (JSON_TYPE.test(type)) return JSON.stringify(body);
+  if (!FORM_TYPE.test(type) || typeof body !== 'object' || body === null) return undefined;
+  return new URLSearchParams(Object.entries(body).flatMap(([name, value]) => formFields(name, value))).toString();
+}
+
+/** Nested values are written in the brackets that the extended parser reads. The parser has limited their depth. */
+function formFields(name: string, value: unknown): [string, string][] {
+  if (typeof value !== 'object' || value === null) return [[name, String(value)]];
+  const isRepeated = Array.isArray(value) && value.length > 1 && value.every((item) => typeof item === 'string');
+  return Object.entries(value).flatMap(([key, item]) => formFields(isRepeated ? name : `${name}[${key}]`, item));
+}

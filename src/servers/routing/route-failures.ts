@@ -1,0 +1,65 @@
+/** Errors that a router caught while it handled one request. Only that request fails; the error goes to `onError`, or becomes a process warning. */
+import { ContainedFailures, type ReportFailure } from '../../model/contained-failures.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import type { RouteCounts } from './route-counts.ts';
+import { RouteError } from './route-error.ts';
+
+/** No method throws, even if `onError` does. */
+export class RouteFailures {
+  readonly #counts: RouteCounts;
+  readonly #warn: ReportFailure;
+  readonly #onError: ReportFailure;
+
+  constructor(service: string, counts: RouteCounts, onError: ReportFailure | undefined) {
+    this.#counts = counts;
+    this.#warn = warningReporter(service);
+    this.#onError = onError ?? this.#warn;
+  }
+
+  /** `operation` names what failed, such as `the shard function`. */
+  report(error: unknown, operation: string): void {
+    const notify = async (): Promise<void> => this.#onError(error, operation);
+    notify().catch((failure: unknown) => {
+      this.#warn(error, operation);
+      this.#warn(failure, 'onError');
+    });
+  }
+
+  /** Reports and counts an error of the application's handler. The returned refusal does not reveal it to the caller. */
+  inHandler(error: unknown, method: string): RouteError {
+    this.report(error, `the handler of ${method}`);
+    this.#counts.onRefused('handler-failed');
+    return new RouteError('handler-failed', 'the handler failed; see the log of the node that ran it');
+  }
+
+  /** Counts a request that was not forwarded, reports the error unless it is an ordinary refusal, and returns the refusal for the caller. */
+  inForwarding(error: unknown, method: string): RouteError {
+    const refusal =
+      error instanceof RouteError
+        ? error
+        : new RouteError('not-forwardable', 'forwarding failed; see the log of the node that was called');
+    if (refusal.reason === 'not-forwardable') this.report(error, `forwarding ${method}`);
+    this.#counts.onRefused(refusal.reason, refusal.destination);
+    return refusal;
+  }
+}
+
+function warningReporter(service: string): ReportFailure {
+  const warnings: Logger = {
+    log: (_level, _event, { text, stack, suppressed }) => {
+      const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
+      const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
+      process.emitWarning(`router of ${service}: ${printable(String(text))}${more}`, {
+        type: 'FunknodeWarning',
+        ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),
+      });
+    },
+    child: () => warnings,
+  };
+  return new ContainedFailures(warnings, () => performance.now()).reporter('other');
+}
+
+/** An error message may quote the request, which must not forge lines or control the terminal. */
+function printable(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, (sign) => `\\x${sign.charCodeAt(0).toString(16).padStart(2, '0')}`);
+}

@@ -1,0 +1,119 @@
+/**
+ * The time of a test cluster, and the queue of everything that will happen in it. Time moves only from one task to the next, so a blocked event loop or
+ * a breakpoint expires no lease. It normally keeps pace with real time, and skips ahead while a test waits for the cluster.
+ */
+import { DeadlineHeap } from '../base/deadline-heap.ts';
+import { SystemClock } from '../io/system-clock.ts';
+import { Alarm, realNow } from './real-time.ts';
+
+/** After a stall, the clock makes up at most this much of the lost real time. */
+const LAG_MS_MAX = 50;
+
+interface Task {
+  readonly run: () => void;
+  /** It does not wait for real time. */
+  readonly isUrgent: boolean;
+}
+
+export class ClusterClock {
+  readonly #tasks: DeadlineHeap<Task> = new DeadlineHeap();
+  readonly #alarm: Alarm = new Alarm(() => this.#step());
+  #now = 0;
+  readonly #startedWallMs: number = new SystemClock().wall();
+  /** Cluster time minus real time. */
+  #offset: number = -realNow();
+  #urgentCount = 0;
+  #skipCount = 0;
+  #holdCount = 0;
+
+  /** Milliseconds since the cluster was created. */
+  get now(): number {
+    return this.#now;
+  }
+
+  /** Unix milliseconds, starting from what `Date` said when the cluster was created. */
+  get wall(): number {
+    return this.#startedWallMs + Math.floor(this.#now);
+  }
+
+  /** Schedules a timer. Returns the function that cancels it. */
+  after(ms: number, run: () => void): () => void {
+    return this.#add(ms, { run, isUrgent: false });
+  }
+
+  /** Schedules a task that takes cluster time but no real time, such as the delivery of a message. Returns the function that cancels it. */
+  urgently(ms: number, run: () => void): () => void {
+    this.#urgentCount += 1;
+    return this.#add(ms, { run, isUrgent: true });
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.after(ms, resolve);
+    });
+  }
+
+  /** Runs the cluster as fast as possible until `work` settles. */
+  async skip<T>(work: Promise<T>): Promise<T> {
+    this.#skipCount += 1;
+    this.#alarm.soon();
+    try {
+      return await work;
+    } finally {
+      this.#skipCount -= 1;
+    }
+  }
+
+  /** Keeps pace with real time until `work` settles, even during `skip`: the application's hooks need real time to meet their deadlines. */
+  async hold<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+    let isHeld = !signal.aborted;
+    const release = (): void => {
+      if (!isHeld) return;
+      isHeld = false;
+      this.#holdCount -= 1;
+      this.#alarm.soon();
+    };
+    if (isHeld) this.#holdCount += 1;
+    signal.addEventListener('abort', release);
+    try {
+      return await work;
+    } finally {
+      signal.removeEventListener('abort', release);
+      release();
+    }
+  }
+
+  #add(ms: number, task: Task): () => void {
+    this.#tasks.set(task, this.#now + ms);
+    this.#alarm.soon();
+    return () => {
+      if (!this.#tasks.delete(task)) return;
+      if (task.isUrgent) this.#urgentCount -= 1;
+      if (this.#tasks.size === 0) this.#alarm.release();
+    };
+  }
+
+  /** Runs one task at most, so that the promise callbacks that it triggers run before time moves on. */
+  #step(): void {
+    const at = this.#tasks.next();
+    if (at === Number.POSITIVE_INFINITY) return this.#alarm.release();
+    const isHurried = this.#urgentCount > 0 || (this.#skipCount > 0 && this.#holdCount === 0);
+    const waitMs = isHurried ? 0 : at - this.#pace();
+    if (waitMs > 0) return this.#alarm.after(waitMs);
+    const task = this.#tasks.popDue(at);
+    if (task?.isUrgent === true) this.#urgentCount -= 1;
+    this.#now = at;
+    this.#alarm.soon();
+    task?.run();
+  }
+
+  /** The cluster time that real time has reached. */
+  #pace(): number {
+    const real = realNow();
+    const paced = real + this.#offset;
+    const isStalled = paced > this.#tasks.next() + LAG_MS_MAX;
+    if (isStalled) this.#offset = this.#tasks.next() - real;
+    else if (paced < this.#now) this.#offset = this.#now - real;
+    return real + this.#offset;
+  }
+}

@@ -1,0 +1,111 @@
+/** The options of a test cluster and of its nodes. */
+import {
+  callback,
+  type Check,
+  either,
+  fields,
+  InvalidArgumentError,
+  isObject,
+  optional,
+  wholeNumber,
+} from '../base/arguments.ts';
+import type { Host } from '../config/host-interface.ts';
+import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
+import type { FunkNode, FunkNodeHooks } from '../node/funk-node.ts';
+
+/** All nodes share one thread, and the cost of a start grows faster than their number. */
+export const SIZE_MAX = 100;
+
+/** The other options concern sockets, files, security or other programs, none of which a test cluster has. */
+const SUPPORTED = [
+  'ackTimeout',
+  'clusterName',
+  'clusterRequestTimeout',
+  'flapHold',
+  'leaderPriority',
+  'lease',
+  'nodeId',
+  'noShards',
+  'quotaBackendBytes',
+  'raftProfile',
+  'restartGrace',
+  'role',
+  'serviceName',
+  'shards',
+  'shardWeight',
+  'tag',
+  'voters',
+] as const;
+
+/** The options that a node of a test cluster supports. Two defaults differ from production: `nodeId` is `node-0`, `node-1`, …, and `flapHold` is 0. */
+export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
+
+/** Receives a node that has not started yet, and may return the hooks that you would pass to `new FunkNode`. */
+export type NodeSetup = (node: FunkNode) => Omit<FunkNodeHooks, 'onReload'> | undefined | void;
+
+export interface TestClusterOptions {
+  /** The number of nodes, from 1 to 100. Default: 3. */
+  readonly size?: number | undefined;
+  /** The options of every node, or a function that returns them for an index in `cluster.nodes`. Default: none. */
+  readonly nodeOptions?: TestNodeOptions | ((index: number) => TestNodeOptions | undefined) | undefined;
+  /** Called before each start of a node, including added and restarted ones. Attach your application to the node here. Default: none. */
+  readonly setup?: NodeSetup | undefined;
+}
+
+const CHECKS = {
+  size: optional(wholeNumber(1, SIZE_MAX)),
+  nodeOptions: optional(
+    either('an object or a function', [(value) => isObject(value) || typeof value === 'function', () => undefined]),
+  ),
+  setup: optional(callback),
+};
+
+export const CLUSTER_OPTIONS: Check = optional((value, name) => {
+  fields(CHECKS)(value, name);
+  const unknown = Object.keys(value as object).find((key) => !Object.hasOwn(CHECKS, key));
+  if (unknown === undefined) return;
+  const advice = isSupported(unknown)
+    ? `pass it in ${name}.nodeOptions`
+    : 'the options are size, nodeOptions and setup';
+  throw new InvalidArgumentError(`${name}.${unknown} is not an option of a test cluster; ${advice}`);
+});
+
+export const NODE_OPTIONS: Check = optional((value, name) => {
+  fields({})(value, name);
+  const unknown = Object.entries(value as object).find(([key, one]) => one !== undefined && !isSupported(key));
+  if (unknown === undefined) return;
+  throw new InvalidArgumentError(
+    `${name}.${unknown[0]} is not supported in a test cluster; the supported options are ${SUPPORTED.join(', ')}`,
+  );
+});
+
+/** @throws {InvalidArgumentError} if the function that the option `name` holds has returned a promise. */
+export function refusePromise(result: unknown, name: string): void {
+  if (typeof (result as { readonly then?: unknown } | undefined)?.then !== 'function') return;
+  // Its outcome does not matter: the error below fails the start.
+  void Promise.allSettled([result]);
+  throw new InvalidArgumentError(`${name} must not be async: it runs before the node starts`);
+}
+
+const LOOPBACK = {
+  address: '127.0.0.1',
+  netmask: '255.0.0.0',
+  family: 'IPv4',
+  mac: '',
+  internal: true,
+  cidr: null,
+} as const;
+/** Keeps the real machine's interfaces and directories out of the settings. */
+const HOST: Host = { interfaces: { lo: [LOOPBACK] }, routes: '', stateHome: '' };
+
+/** Compression would only cost time on a simulated network. */
+const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: false } as const;
+
+export function resolveTestNodeConfig(options: TestNodeOptions, index: number): NodeConfig {
+  const { nodeId = `node-${index}`, flapHold = 0 } = options;
+  return resolveNodeConfig({ ...options, nodeId, flapHold, ...FIXED }, { host: HOST });
+}
+
+function isSupported(key: string): boolean {
+  return (SUPPORTED as readonly string[]).includes(key);
+}

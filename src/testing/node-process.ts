@@ -1,0 +1,169 @@
+/** One start of a node in a test cluster: the production core, loop, handle and hooks, on the cluster's clock, network and storage. */
+import { assert } from '../base/assert.ts';
+import type { Random } from '../base/random.ts';
+import { clusterConfigOf } from '../config/cluster-config.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import { Cluster } from '../core/cluster/cluster.ts';
+import { ContainedFailures } from '../model/contained-failures.ts';
+import type { Endpoint } from '../model/endpoint.ts';
+import type { NodeId } from '../model/ids.ts';
+import type { PeerStats } from '../model/node-stats.ts';
+import type { NodeView } from '../model/node-view.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import type { Timers } from '../model/ports/timers.ts';
+import type { ReloadReport } from '../model/reload-report.ts';
+import { TAG_EP_LIVENESS, TAG_EP_RAFT, TAG_EP_SERF } from '../model/tags.ts';
+import { LocalNodeHandle } from '../node/local-node-handle.ts';
+import { type IoEffect, NodeLoop } from '../node/node-loop.ts';
+import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from '../node/node-runner.ts';
+import { ownTags } from '../node/own-tags.ts';
+import { type HookFunctions, ShardHookCalls } from '../node/shard-hook-calls.ts';
+import type { ClusterClock } from './cluster-clock.ts';
+import { type Network, PORTS, type Socket } from './network.ts';
+import type { NodeData } from './node-data.ts';
+import type { ProcessClock } from './process-clock.ts';
+
+const SILENT: Logger = { log: () => undefined, child: () => SILENT };
+
+const NO_PEER_STATS: PeerStats = {
+  ...{ links: 0, messagesSent: 0, messagesReceived: 0, messagesDropped: 0, bytesSent: 0, bytesReceived: 0 },
+  ...{ reconnects: 0, connectionsAccepted: 0, connectionsRefused: 0, connectionsMalformed: 0 },
+};
+
+export interface ProcessEnvironment {
+  readonly id: NodeId;
+  readonly host: string;
+  /** The hosts of the other nodes. */
+  readonly seeds: readonly string[];
+  /** If set, this node creates the cluster once it sees this many voters. */
+  readonly founders?: number | undefined;
+  readonly data: NodeData;
+  readonly network: Network;
+  readonly clusterClock: ClusterClock;
+  readonly clock: ProcessClock;
+  readonly random: Random;
+}
+
+class TestNodeHandle extends LocalNodeHandle {
+  override readonly timers: Timers;
+  readonly #loop: NodeLoop;
+
+  constructor(loop: NodeLoop, clock: ProcessClock) {
+    super(loop, clock, { peers: () => NO_PEER_STATS, storage: () => undefined });
+    this.timers = clock;
+    this.#loop = loop;
+  }
+
+  /** A killed node must not look `Operational` to the test, which outlives it. */
+  override view(): NodeView {
+    return this.#loop.isStopped ? { ...super.view(), state: 'Stopping' } : super.view();
+  }
+}
+
+export class NodeProcess implements NodeRunner {
+  readonly dataDir: undefined = undefined;
+  readonly material: undefined = undefined;
+  readonly loop: NodeLoop;
+  readonly handle: LocalNodeHandle;
+  readonly #config: NodeConfig;
+  readonly #environment: ProcessEnvironment;
+  readonly #socket: Socket;
+
+  constructor(config: NodeConfig, hooks: NodeRunnerHooks, environment: ProcessEnvironment) {
+    const { host, network, clock, clusterClock } = environment;
+    this.#config = config;
+    this.#environment = environment;
+    const logger = hooks.logger ?? SILENT;
+    const failures = new ContainedFailures(logger.child('node'), () => clock.now());
+    const performer = { perform: (effect: IoEffect) => this.#perform(effect) };
+    this.loop = new NodeLoop(createCore(config, hooks, environment), clock, performer, failures);
+    this.handle = new TestNodeHandle(this.loop, clock);
+    this.#socket = network.attach(host, (input) => clock.run(() => this.loop.post(input)));
+    const shardHooks = new ShardHookCalls(inRealTime(hooks, clusterClock), this.handle, logger.child('shards'));
+    this.loop.subscribe((event) => {
+      hooks.onEvent(event);
+      shardHooks.onEvent(event);
+    });
+  }
+
+  async start(): Promise<void> {
+    const { host, seeds } = this.#environment;
+    const endpoints = new Map<string, Endpoint>([[TAG_EP_SERF, { host, port: PORTS.gossip }]]);
+    if (this.#config.doors.has('raft')) endpoints.set(TAG_EP_RAFT, { host, port: PORTS.raft });
+    if (this.#config.doors.has('liveness')) endpoints.set(TAG_EP_LIVENESS, { host, port: PORTS.liveness });
+    await this.loop.take({ kind: 'start', tags: ownTags(this.#config, endpoints), endpoints });
+    const gossip = seeds.map((seed) => ({ host: seed, port: PORTS.gossip }));
+    if (gossip.length > 0) this.handle.discovered({ gossip, searched: false, named: [] });
+  }
+
+  async stop(): Promise<void> {
+    // It rejects only if the node is killed meanwhile, which also ends it.
+    if (!this.loop.isStopped) await this.handle.leave().catch(() => undefined);
+    this.end('left gracefully', 0);
+  }
+
+  /** Ends the process without telling the other nodes. */
+  end(reason: string, exitCode: number): void {
+    this.#environment.network.detach(this.#socket);
+    this.#environment.clock.resume();
+    this.loop.stop(reason, exitCode);
+  }
+
+  async reload(): Promise<ReloadReport> {
+    throw new NotRunningError('a node of a test cluster cannot reload its settings');
+  }
+
+  /** A test cluster does not check the application. */
+  heartbeat(): void {}
+
+  #perform(effect: IoEffect): void {
+    const { network, data } = this.#environment;
+    switch (effect.kind) {
+      case 'persist':
+      case 'saveSnapshot':
+      case 'installSnapshot':
+      case 'identify':
+      case 'resetLog':
+        return this.loop.post(data.write(effect));
+      case 'stop':
+        return this.end(effect.reason, effect.exitCode);
+      // Idle streams do not time out, and a restarted node is given its peers.
+      case 'holdStream':
+      case 'rememberPeers':
+      case 'rememberCluster':
+      case 'rememberYielded':
+        return;
+      default:
+        assert(effect.kind !== 'etcd' && effect.kind !== 'saveKeyring', 'a test cluster has no etcd and no keyring');
+        network.send(this.#socket, effect);
+    }
+  }
+}
+
+function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: ProcessEnvironment): Cluster {
+  const { id, host, seeds, data, clock, random } = environment;
+  const identity = { nodeId: id, dataId: data.dataId, abandonedClusters: data.abandonedClusters };
+  const settings = clusterConfigOf(
+    config,
+    identity,
+    { host, port: PORTS.gossip },
+    {
+      startedAt: clock.now(),
+      startedWallMs: clock.wall(),
+      remembersPeers: seeds.length > 0,
+      hasReleaseHook: hooks.onRelease !== undefined,
+      hasAcquireHook: hooks.onAcquire !== undefined,
+      startsLoading: hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true,
+    },
+  );
+  // Unlike the option bootstrapExpect, this does not declare a minimum size of the cluster.
+  const creation = { ...settings.creation, expect: environment.founders ?? 0 };
+  return new Cluster({ ...settings, creation }, data.recover(), data.clusterId, random);
+}
+
+function inRealTime({ onRelease, onAcquire }: HookFunctions, clock: ClusterClock): HookFunctions {
+  return {
+    ...(onRelease && { onRelease: (call) => clock.hold(onRelease(call), call.signal) }),
+    ...(onAcquire && { onAcquire: (call) => clock.hold(onAcquire(call), call.signal) }),
+  };
+}

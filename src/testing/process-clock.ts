@@ -1,0 +1,95 @@
+/** The clock and the timers of one simulated process. While the process is paused, time passes but its callbacks wait. */
+import type { MonotonicMs } from '../base/machine.ts';
+import { SystemClock } from '../io/system-clock.ts';
+import type { Timer, Timers } from '../model/ports/timers.ts';
+import type { ClusterClock } from './cluster-clock.ts';
+
+/** Every callback takes some time, so that a busy application cannot stop the clock. */
+const STEP_MS = 0.02;
+
+export class ProcessClock extends SystemClock implements Timers {
+  readonly #cluster: ClusterClock;
+  /** Defined while the process is paused. */
+  #deferred: (() => void)[] | undefined;
+  #wakeUp: { readonly at: MonotonicMs; readonly timer: Timer } | undefined;
+  #lateMs = 0;
+
+  constructor(cluster: ClusterClock) {
+    super();
+    this.#cluster = cluster;
+  }
+
+  get isPaused(): boolean {
+    return this.#deferred !== undefined;
+  }
+
+  pause(): void {
+    this.#deferred ??= [];
+  }
+
+  resume(): void {
+    const deferred = this.#deferred ?? [];
+    this.#deferred = undefined;
+    for (const callback of deferred) this.soon(callback);
+  }
+
+  /** Calls `callback` now, or when the process resumes. */
+  run(callback: () => void): void {
+    if (this.#deferred === undefined) callback();
+    else this.#deferred.push(callback);
+  }
+
+  now(): MonotonicMs {
+    return this.#cluster.now;
+  }
+
+  after(ms: number, callback: () => void): Timer {
+    return this.#createTimer((fire) => this.#cluster.after(Math.max(1, ms), fire), callback);
+  }
+
+  override soon(callback: () => void): Timer {
+    return this.#createTimer((fire) => this.#cluster.urgently(STEP_MS, fire), callback);
+  }
+
+  override monotonic(): MonotonicMs {
+    return this.#cluster.now;
+  }
+
+  override wall(): number {
+    return this.#cluster.wall;
+  }
+
+  override wakeAt(at: MonotonicMs, turn: () => void): void {
+    if (this.#wakeUp?.at === at) return;
+    this.#wakeUp?.timer.cancel();
+    this.#wakeUp = undefined;
+    if (at === Number.POSITIVE_INFINITY) return;
+    // Without the extra step, rounding could wake the node just before its deadline.
+    const timer = this.after(at - this.now() + STEP_MS, () => {
+      this.#wakeUp = undefined;
+      this.#lateMs = this.now() - at;
+      turn();
+    });
+    this.#wakeUp = { at, timer };
+  }
+
+  override lateness(): number {
+    return this.#lateMs;
+  }
+
+  #createTimer(schedule: (fire: () => void) => () => void, callback: () => void): Timer {
+    let isCancelled = false;
+    const fire = (): void => {
+      if (!isCancelled) callback();
+    };
+    const unschedule = schedule(() => this.run(fire));
+    return {
+      cancel: () => {
+        isCancelled = true;
+        unschedule();
+      },
+      // A running cluster keeps the process alive in any case, and a stopped one has no timers.
+      keepAlive: () => undefined,
+    };
+  }
+}

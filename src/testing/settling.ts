@@ -1,0 +1,202 @@
+/** Waits until a test cluster has finished reacting to a change, so that a test can make its assertions without polling. */
+import { nodeIdOf } from '../model/ids.ts';
+import type { MemberView, NodeView } from '../model/node-view.ts';
+import type { FunkNode } from '../node/funk-node.ts';
+import { NotReadyError } from '../node/node-ready.ts';
+import type { ClusterClock } from './cluster-clock.ts';
+import type { Network } from './network.ts';
+import type { TestNode } from './test-node.ts';
+
+const POLL_MS_MIN = 60;
+const POLL_MS_MAX = 500;
+const LEASE_POLL_MS = 250;
+/** Longer than any wait of the protocols with default options. A cluster that has not changed for this long will not change. */
+const QUIET_MS = 35_000;
+const TIMEOUT_MS = 600_000;
+/** Skipping the TTL of longer leases would take too much real time. */
+const TTL_MS_MAX = 60_000;
+
+export interface SettlingCluster {
+  readonly clock: ClusterClock;
+  readonly network: Network;
+  /** The latest start of each node. */
+  readonly nodes: readonly TestNode[];
+  /** Nodes that a restart has replaced. */
+  readonly replaced: readonly TestNode[];
+  readonly stopped: AbortSignal;
+}
+
+/** A node and its view, which is costly to build in a large cluster. */
+export interface Reading {
+  readonly source: TestNode;
+  readonly node: FunkNode;
+  readonly view: NodeView;
+}
+
+interface Survey {
+  /** The active nodes that can reach a majority of the voters. */
+  readonly majority: readonly TestNode[];
+  /** Why the cluster does not work yet. */
+  readonly problem: string | undefined;
+  /** It works, and nothing more is expected to happen. An application can prevent this for good, for example by excluding a node from the shards. */
+  readonly isComplete: boolean;
+  /** Changes whenever the cluster makes progress. */
+  readonly fingerprint: string;
+}
+
+/** Resolves early if the cluster is stopped. */
+export async function settle(cluster: SettlingCluster): Promise<void> {
+  const { clock, stopped } = cluster;
+  const startedAt = clock.now;
+  let [changedAt, last] = [clock.now, ''];
+  while (!stopped.aborted) {
+    const { majority, problem, isComplete, fingerprint } = survey(cluster);
+    if (fingerprint !== last) [changedAt, last] = [clock.now, fingerprint];
+    const isOver = clock.now - changedAt >= QUIET_MS || clock.now - startedAt >= TIMEOUT_MS;
+    if (isOver && problem !== undefined) throw new NotReadyError(`the test cluster did not settle: ${problem}`);
+    if (isComplete || isOver) return await expireLeases(cluster, majority);
+    await clock.sleep(Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (clock.now - startedAt) / 2)));
+  }
+}
+
+/** The active nodes on the side of the network that has a majority of the voters; empty if there is no such side. */
+export function findMajority({ nodes, replaced, network }: SettlingCluster): Reading[] {
+  // A node that has just restarted does not know the voters yet, but its predecessor did.
+  const all = [...nodes, ...replaced].filter(({ hasStarted }) => hasStarted).map(read);
+  const active = all.filter(({ source, view }) => source.isActive && view.isRemoved !== true);
+  const [newest] = all.map(({ view }) => view).sort((a, b) => b.commitIndex - a.commitIndex);
+  const voters = newest?.configuration.voters.map(nodeIdOf) ?? [];
+  const sideOf = ({ source }: Reading): number => network.sideOf(source.environment.host);
+  const sides = [...new Set(active.map(sideOf))].map((side) => active.filter((one) => sideOf(one) === side));
+  return sides.find((side) => 2 * side.filter(({ view }) => voters.includes(view.id)).length > voters.length) ?? [];
+}
+
+function read(source: TestNode): Reading {
+  return { source, node: source.node, view: source.node.view() };
+}
+
+function survey(cluster: SettlingCluster): Survey {
+  const readings = findMajority(cluster);
+  const majority = readings.map(({ source }) => source);
+  const views = readings.map(({ view }) => view);
+  const others = cluster.nodes.filter((one) => one.isRunning && !majority.includes(one)).map(read);
+  const isCreated =
+    readings.length > 0 ||
+    [...cluster.nodes, ...cluster.replaced].some(({ hasStarted, node }) => hasStarted && node.view().commitIndex > 0);
+  let problem = isCreated ? findStraggler(others) : 'no node has created it';
+  for (const reading of readings) problem ??= findProblem(reading, views);
+  const isWhole = majority.length === cluster.nodes.length;
+  const isComplete =
+    problem === undefined &&
+    seeEachOther(views) &&
+    knowAllTags(views) &&
+    hasPreferredLeader(readings) &&
+    allOwnShards(readings) &&
+    (!isWhole || hasAllVoters(readings));
+  const fingerprint = views
+    .map((view) => [view.state, view.term, view.shardMap?.version, view.configuration.voters, listAlive(view)].join())
+    .join();
+  return { majority, problem, isComplete, fingerprint };
+}
+
+function findProblem({ node, view }: Reading, views: readonly NodeView[]): string | undefined {
+  if (view.state !== 'Operational' && view.state !== 'Draining')
+    return `${view.id} is ${view.state}${view.waiting ? `; ${view.waiting.advice}` : ''}`;
+  if (view.kind === 'non-member') return undefined;
+  const leader = views.find(({ id, leader }) => id === view.leader && id === leader);
+  if (leader === undefined) return `${view.id} has no leader`;
+  if (view.pendingVersion !== undefined || view.shardMap?.version !== leader.shardMap?.version)
+    return `${view.id} does not have the latest shard map`;
+  const isOwner = view.shardMap?.owners.some(({ boot }) => boot === view.boot) === true;
+  if (isOwner && !view.holdsLease) return `${view.id} has no lease for its shards`;
+  const loading = node.handle.stats().sharding.shardsLoading;
+  return loading > 0 ? `onAcquire has not taken over ${loading} shards on ${view.id}` : undefined;
+}
+
+/** A node outside the majority that has not noticed it yet. */
+function findStraggler(others: readonly Reading[]): string | undefined {
+  const found = others.find(
+    ({ source, view: { kind, holdsLease, state, leader } }) =>
+      holdsLease || (source.isActive && kind !== 'non-member' && (state === 'Operational' || leader !== undefined)),
+  );
+  return found && `${found.view.id} has not noticed that it is cut off`;
+}
+
+function listAlive({ members }: NodeView): string[] {
+  return members.filter(({ status }) => status !== 'failed' && status !== 'left').map(({ name }) => name);
+}
+
+function seeEachOther(views: readonly NodeView[]): boolean {
+  const expected = views
+    .map(({ id }) => id)
+    .sort()
+    .join();
+  return views.every((view) => listAlive(view).sort().join() === expected);
+}
+
+/** Nodes learn from tags who belongs to the cluster. One that stops before it has them would not hand its shards over. */
+function knowAllTags(views: readonly NodeView[]): boolean {
+  const format = ({ tags }: MemberView): string => [...tags].sort().join();
+  const own = new Map(
+    views.flatMap(({ id, members }) =>
+      members.filter(({ name }) => name === id).map((self) => [self.name, format(self)] as const),
+    ),
+  );
+  return views.every(({ members }) =>
+    members.every((member) => !own.has(member.name) || own.get(member.name) === format(member)),
+  );
+}
+
+function hasPreferredLeader(majority: readonly Reading[]): boolean {
+  const priority = majority.find(({ view }) => view.leader === view.id)?.node.config.leaderPriority ?? 0;
+  return majority.every(
+    ({ node, view }) =>
+      node.config.leaderPriority <= priority || !view.configuration.voters.map(nodeIdOf).includes(view.id),
+  );
+}
+
+/** The owners are exactly the nodes that want shards, as far as there are enough shards. */
+function allOwnShards(majority: readonly Reading[]): boolean {
+  const map = majority.map(({ view }) => view.shardMap).find((one) => one !== undefined);
+  const boots = majority
+    .filter(({ node, view }) => node.config.wantsShards && view.state !== 'Draining')
+    .map(({ view }) => view.boot);
+  if (map === undefined || boots.length === 0) return boots.length === 0;
+  return (
+    map.owners.every(({ boot }) => boots.includes(boot)) && map.owners.length >= Math.min(boots.length, map.shardCount)
+  );
+}
+
+/** Until the other nodes have been promoted to voters, killing the first one would stop the cluster. */
+function hasAllVoters(nodes: readonly Reading[]): boolean {
+  const candidates = nodes.filter(({ view }) => view.kind === 'voter');
+  const count = Math.min(candidates.length, ...candidates.map(({ node }) => node.config.voters));
+  const expected = count % 2 === 0 ? count - 1 : count;
+  const configurations = candidates.map(({ view }) => view.configuration).filter(({ voters }) => voters.length > 0);
+  return (
+    configurations.length >= expected &&
+    configurations.every(({ voters, votersOutgoing }) => voters.length >= expected && votersOutgoing.length === 0)
+  );
+}
+
+/** Waits until the locks, leaderships and ephemeral keys of nodes outside the majority have expired. */
+async function expireLeases(cluster: SettlingCluster, majority: readonly TestNode[]): Promise<void> {
+  const { clock, nodes, replaced, stopped } = cluster;
+  const contexts = [...nodes, ...replaced]
+    .filter((one) => !majority.includes(one))
+    .flatMap((one) => [...one.contexts])
+    .filter(({ lease, ttlMs }) => lease !== undefined && ttlMs <= TTL_MS_MAX);
+  if (contexts.length === 0) return;
+  const reader = majority.find(({ node }) => node.config.kind === 'voter');
+  // Without a majority no lease expires in the store, but the holders give theirs up.
+  if (reader === undefined) return await clock.sleep(Math.max(...contexts.map(({ ttlMs }) => ttlMs)));
+  const store = reader.createStore();
+  for (const until = clock.now + 2 * TTL_MS_MAX; clock.now < until && !stopped.aborted; ) {
+    // The read fails only if the test has caused another fault meanwhile, whose own call waits for the leases.
+    const leases = await store.leases().catch(() => []);
+    if (!leases.some((id) => contexts.some(({ lease }) => lease === id))) break;
+    await clock.sleep(LEASE_POLL_MS);
+  }
+  // Lets the waiters take over.
+  await clock.sleep(LEASE_POLL_MS);
+}

@@ -1,0 +1,304 @@
+/** A cluster inside the process of a test, and the faults that the test can cause in it. */
+import { checkCall, fields, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
+import { SeededRandom } from '../base/random.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import type { NodeId } from '../model/ids.ts';
+import { FunkNode } from '../node/funk-node.ts';
+import { NotReadyError } from '../node/node-ready.ts';
+import { NotRunningError } from '../node/node-runner.ts';
+import type { ShardKey } from '../node/shard-api.ts';
+import { ClusterClock } from './cluster-clock.ts';
+import {
+  CLUSTER_OPTIONS,
+  NODE_OPTIONS,
+  refusePromise,
+  resolveTestNodeConfig,
+  SIZE_MAX,
+  type TestClusterOptions,
+  type TestNodeOptions,
+} from './cluster-options.ts';
+import { Network } from './network.ts';
+import { NodeData } from './node-data.ts';
+import type { ProcessEnvironment } from './node-process.ts';
+import { ProcessClock } from './process-clock.ts';
+import { Schedules, type TriggeredRun, type TriggerOptions } from './schedules.ts';
+import { findMajority, type SettlingCluster, settle } from './settling.ts';
+import { TestNode } from './test-node.ts';
+
+/** Every millisecond is simulated, so an hour already takes many seconds. */
+const ADVANCE_MS_MAX = 3_600_000;
+/** What a shell reports for a process that SIGKILL has ended. */
+const EXIT_KILLED = 137;
+
+/**
+ * Starts a cluster of `FunkNode`s in this process, on a simulated network and clock. Resolves when every node is ready and has its shards.
+ *
+ * ```ts
+ * const cluster = await startCluster({ size: 3 });
+ * await cluster.kill(cluster.ownerOf('cart-17'));
+ * await cluster.stop();
+ * ```
+ */
+export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  checkCall({ options: CLUSTER_OPTIONS }, options);
+  return await TestCluster.start(options);
+}
+
+/**
+ * A method that changes the cluster takes effect immediately, and resolves when the nodes have finished reacting: a leader is elected, shards have
+ * moved, and the locks of unreachable nodes have expired. The cluster's clock skips ahead meanwhile.
+ */
+export class TestCluster implements AsyncDisposable {
+  readonly #options: TestClusterOptions;
+  readonly #clock: ClusterClock = new ClusterClock();
+  readonly #network: Network = new Network(this.#clock);
+  readonly #schedules: Schedules = new Schedules(this.#clock);
+  /** Seeded, so that a test elects the same leaders in every run. */
+  readonly #random: SeededRandom = new SeededRandom(1);
+  readonly #nodes: TestNode[] = [];
+  readonly #replaced: TestNode[] = [];
+  readonly #stopped: AbortController = new AbortController();
+
+  private constructor(options: TestClusterOptions) {
+    this.#options = options;
+  }
+
+  /** Use {@link startCluster}. */
+  static async start(options: TestClusterOptions): Promise<TestCluster> {
+    const cluster = new TestCluster(options);
+    try {
+      await cluster.#startNodes(options.size ?? 3);
+      return cluster;
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
+  }
+
+  /** All nodes in the order in which they were added, including killed ones. A restarted node takes the place of its predecessor. */
+  get nodes(): readonly FunkNode[] {
+    return this.#nodes.map(({ node }) => node);
+  }
+
+  /** The node that leads the majority. @throws {NotReadyError} if there is none. */
+  get leader(): FunkNode {
+    const leader = this.#findMajority().find((node) => node.leader === node.id);
+    if (leader === undefined) throw new NotReadyError('the test cluster has no leader');
+    return leader;
+  }
+
+  /** The node that owns the shard of a key, as `FunkNode.ownerOf` computes it. @throws {NotReadyError} if no reachable node does. */
+  ownerOf(key: ShardKey): FunkNode {
+    const id = this.leader.ownerOf(key);
+    const owner = this.#findMajority().find((node) => node.id === id);
+    if (owner === undefined) throw new NotReadyError('no reachable node owns the shard of this key');
+    return owner;
+  }
+
+  /** Starts another node. `options` override the cluster's `nodeOptions`. */
+  async add(options?: TestNodeOptions): Promise<FunkNode> {
+    checkCall({ options: NODE_OPTIONS }, options);
+    this.#checkRunning();
+    if (this.#nodes.length >= SIZE_MAX) throw new InvalidArgumentError(`a test cluster has at most ${SIZE_MAX} nodes`);
+    const index = this.#nodes.length;
+    const added = this.#createNode(index, this.#resolveConfig(index, options), { seeds: this.#hosts() });
+    this.#nodes.push(added);
+    this.#setUp(added, () => this.#nodes.pop());
+    await this.#start([added]);
+    return added.node;
+  }
+
+  /** Ends a node and the recipes on it as SIGKILL would: it releases nothing and calls no `onRelease`. For a graceful stop, call `node.stop()`. */
+  async kill(node: FunkNode): Promise<void> {
+    this.#findRunning(node).end('killed by the test', EXIT_KILLED);
+    await this.#settle();
+  }
+
+  /** Starts a node again with its id and data, after killing it if it still runs. A `FunkNode` starts only once, so this resolves with a new one. */
+  async restart(node: FunkNode): Promise<FunkNode> {
+    const former = this.#find(node);
+    const index = this.#nodes.indexOf(former);
+    const { host, data } = former.environment;
+    former.end('killed by the test', EXIT_KILLED);
+    const seeds = this.#hosts().filter((other) => other !== host);
+    const { config } = node;
+    const restarted = this.#createNode(index, config, { seeds, ...(config.kind === 'voter' && { data }) });
+    this.#nodes[index] = restarted;
+    this.#setUp(restarted, () => this.#nodes.splice(index, 1, former));
+    this.#replaced.push(former);
+    await this.#start([restarted]);
+    return restarted.node;
+  }
+
+  /** Freezes a node and the recipes on it as SIGSTOP would. Calls to it wait for `resume`; your own code keeps running. */
+  async pause(node: FunkNode): Promise<void> {
+    const { clock } = this.#findRunning(node).environment;
+    if (clock.isPaused) throw new InvalidArgumentError(`${node.id} is already paused`);
+    clock.pause();
+    await this.#settle();
+  }
+
+  /** Lets a paused node continue. */
+  async resume(node: FunkNode): Promise<void> {
+    const { clock } = this.#findRunning(node).environment;
+    if (!clock.isPaused) throw new InvalidArgumentError(`${node.id} is not paused`);
+    clock.resume();
+    await this.#settle();
+  }
+
+  /** Cuts one node or a group off from all others, until `heal`. The nodes of the group still reach each other. */
+  async partition(nodes: FunkNode | readonly FunkNode[], ...surplus: never[]): Promise<void> {
+    if (surplus.some((one: unknown) => one instanceof FunkNode))
+      throw new InvalidArgumentError('partition takes one argument: pass several nodes as an array');
+    const group = Array.isArray(nodes)
+      ? Array.from(nodes, (node, at) => this.#find(node, `nodes[${at}]`))
+      : [this.#find(nodes, 'nodes')];
+    if (group.length === 0) throw new InvalidArgumentError('nodes must not be empty');
+    this.#network.partition(group.map(({ environment }) => environment.host));
+    await this.#settle();
+  }
+
+  /** Ends all partitions. */
+  async heal(): Promise<void> {
+    this.#checkRunning();
+    this.#network.heal();
+    await this.#settle();
+  }
+
+  /** Runs the next planned time of a schedule now, on one of the nodes that have it. Resolves when the job has finished, or rejects with its error. */
+  async trigger(name: string, options: TriggerOptions = {}): Promise<TriggeredRun> {
+    checkCall({ name: text, options: fields({ namespace: optional(text) }) }, name, options);
+    this.#checkRunning();
+    return await this.#schedules.find(name, options).trigger(this.#stopped.signal);
+  }
+
+  /** Moves the cluster's clock forward by up to an hour, for timeouts, retries and schedules. `Date` and your own timers are not affected. */
+  async advance(ms: number): Promise<void> {
+    checkCall({ ms: wholeNumber(0, ADVANCE_MS_MAX) }, ms);
+    this.#checkRunning();
+    await this.#clock.skip(this.#clock.sleep(ms));
+  }
+
+  /** Ends all nodes and the recipes on them immediately, after which nothing keeps the process alive. Safe to call again. */
+  async stop(): Promise<void> {
+    this.#stopped.abort(new NotRunningError('the test cluster has been stopped'));
+    for (const node of this.#nodes) node.end('the test cluster was stopped', 0);
+    // Calls that were waiting to retry fail now.
+    await this.#clock.skip(this.#clock.sleep(1_000));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
+  async #startNodes(size: number): Promise<void> {
+    const configs: NodeConfig[] = [];
+    for (let index = 0; index < size; index++) configs.push(this.#resolveConfig(index, undefined, configs));
+    const voters = configs.filter((config) => config.kind === 'voter');
+    const [founder] = voters.toSorted((a, b) => ((a.nodeId ?? '') < (b.nodeId ?? '') ? -1 : 1));
+    if (founder === undefined)
+      throw new InvalidArgumentError('a test cluster needs at least one node with the role voter');
+    if (!configs.some(({ wantsShards }) => wantsShards))
+      throw new InvalidArgumentError('a test cluster needs at least one node without noShards');
+    // The smallest id creates the cluster after all voters have joined it, so the first shard map is also the final one.
+    const seeds = [hostAt(configs.indexOf(founder))];
+    for (const [index, config] of configs.entries())
+      this.#nodes.push(
+        this.#createNode(index, config, config === founder ? { seeds: [], founders: voters.length } : { seeds }),
+      );
+    for (const node of this.#nodes) node.setUp(this.#options.setup);
+    await this.#start(this.#nodes);
+  }
+
+  /** If the application's `setup` throws, `undo` takes the node out of the cluster again, so that the test can retry. */
+  #setUp(node: TestNode, undo: () => void): void {
+    try {
+      node.setUp(this.#options.setup);
+    } catch (error) {
+      node.end('its setup failed', 1);
+      undo();
+      throw error;
+    }
+  }
+
+  #resolveConfig(
+    index: number,
+    overrides: TestNodeOptions | undefined,
+    others: readonly NodeConfig[] = this.nodes.map(({ config }) => config),
+  ): NodeConfig {
+    const { nodeOptions } = this.#options;
+    const options = typeof nodeOptions === 'function' ? nodeOptions(index) : nodeOptions;
+    refusePromise(options, 'options.nodeOptions');
+    checkCall({ 'options.nodeOptions': NODE_OPTIONS }, options);
+    const given = Object.entries(overrides ?? {}).filter(([, value]) => value !== undefined);
+    const config = resolveTestNodeConfig({ ...options, ...Object.fromEntries(given) }, index);
+    if (others.some(({ nodeId }) => nodeId === config.nodeId))
+      throw new InvalidArgumentError(`two nodes have the nodeId "${config.nodeId}"`);
+    if (others.some(({ clusterName }) => clusterName !== config.clusterName))
+      throw new InvalidArgumentError('all nodes of a test cluster must have the same clusterName');
+    return config;
+  }
+
+  #createNode(
+    index: number,
+    config: NodeConfig,
+    start: Pick<ProcessEnvironment, 'seeds' | 'founders'> & { readonly data?: NodeData },
+  ): TestNode {
+    const environment = {
+      ...{ id: config.nodeId as NodeId, host: hostAt(index), data: new NodeData(this.#random), network: this.#network },
+      ...{ clusterClock: this.#clock, clock: new ProcessClock(this.#clock), random: this.#random, ...start },
+    };
+    return new TestNode(config, environment, this.#schedules);
+  }
+
+  async #start(nodes: readonly TestNode[]): Promise<void> {
+    for (const { node } of nodes) await node.start();
+    await this.#settle();
+  }
+
+  #settle(): Promise<void> {
+    return this.#clock.skip(settle(this.#state));
+  }
+
+  get #state(): SettlingCluster {
+    const [clock, network, nodes, replaced] = [this.#clock, this.#network, this.#nodes, this.#replaced];
+    return { clock, network, nodes, replaced, stopped: this.#stopped.signal };
+  }
+
+  #hosts(): string[] {
+    return this.#nodes.map(({ environment }) => environment.host);
+  }
+
+  #findMajority(): FunkNode[] {
+    this.#checkRunning();
+    return findMajority(this.#state).map(({ node }) => node);
+  }
+
+  #checkRunning(): void {
+    this.#stopped.signal.throwIfAborted();
+  }
+
+  #find(node: unknown, name = 'node'): TestNode {
+    kind('a FunkNode from cluster.nodes', (value) => value instanceof FunkNode)(node, name);
+    this.#checkRunning();
+    const found = this.#nodes.find((one) => one.node === node);
+    if (found !== undefined) return found;
+    const former = this.#replaced.find((one) => one.node === node);
+    throw new InvalidArgumentError(
+      former === undefined
+        ? `${name} does not belong to this test cluster`
+        : `${former.node.id} has been restarted: pass the node that restart() resolved with`,
+    );
+  }
+
+  #findRunning(node: FunkNode): TestNode {
+    const found = this.#find(node);
+    if (!found.isRunning) throw new NotRunningError(`${node.id} is not running: it was killed or stopped`);
+    return found;
+  }
+}
+
+/** Loopback addresses, in case an application dials one. */
+function hostAt(index: number): string {
+  return `127.0.0.${index + 1}`;
+}

@@ -1,0 +1,100 @@
+/** What `coordination(node)` runs on when the node belongs to a test cluster. */
+import type { LeaseId } from '../model/kv.ts';
+import type { Timers } from '../model/ports/timers.ts';
+import type { FunkNode } from '../node/funk-node.ts';
+import { Context, type ContextParts } from '../recipes/context.ts';
+import { CronExpression } from '../recipes/cron.ts';
+import type { ScheduleParts } from '../recipes/schedule.ts';
+import type { Session } from '../recipes/session.ts';
+import { Timetable } from '../recipes/timetable.ts';
+import type { ScheduleControl, Schedules } from './schedules.ts';
+
+export class TestContext extends Context {
+  /** The lease of the latest session, to which all locks and ephemeral keys are attached. */
+  lease: LeaseId | undefined;
+  readonly #parts: ContextParts;
+  readonly #node: FunkNode;
+  readonly #schedules: Schedules;
+
+  constructor(parts: ContextParts, node: FunkNode, schedules: Schedules) {
+    super(parts);
+    this.#parts = parts;
+    this.#node = node;
+    this.#schedules = schedules;
+  }
+
+  override async session(): Promise<Session> {
+    const session = await super.session();
+    this.lease = session.lease;
+    return session;
+  }
+
+  override prepareSchedule(parts: ScheduleParts, timezone: string | undefined): [Context, ScheduleParts] {
+    const { name, times, job } = parts;
+    const timetable = new Timetable(typeof times === 'string' ? new CronExpression(times, timezone) : times);
+    const control = this.#schedules.register({ name, namespace: this.#parts.namespace }, timetable);
+    const { clocks, timers } = this;
+    const shifted: ContextParts = {
+      ...this.#parts,
+      // Both clocks move together, so the schedule does not report a clock step.
+      clocks: { monotonic: () => clocks.monotonic() + control.shiftMs, wall: () => clocks.wall() + control.shiftMs },
+      timers: wakeableTimers(timers, control),
+    };
+    return [new ScheduleContext(shifted, this), { ...parts, job: control.observe(job, this.#node) }];
+  }
+}
+
+/** Has the schedule's clock, but shares the session of its coordination, whose lease a trigger must not expire. */
+class ScheduleContext extends Context {
+  readonly #parent: Context;
+
+  constructor(parts: ContextParts, parent: Context) {
+    super(parts);
+    this.#parent = parent;
+  }
+
+  override get closed(): AbortSignal {
+    return this.#parent.closed;
+  }
+
+  override get isDisconnected(): boolean {
+    return this.#parent.isDisconnected;
+  }
+
+  override session(): Promise<Session> {
+    return this.#parent.session();
+  }
+
+  override delayClose(work: Promise<void>): Promise<void> {
+    return this.#parent.delayClose(work);
+  }
+
+  override isOtherSessionAlive(lease: LeaseId): Promise<boolean> {
+    return this.#parent.isOtherSessionAlive(lease);
+  }
+}
+
+/** Timers that also fire on a trigger. A schedule reads its clock again after each sleep. */
+function wakeableTimers(timers: Timers, { sleepers }: ScheduleControl): Timers {
+  return {
+    now: () => timers.now(),
+    soon: (callback) => timers.soon(callback),
+    after: (ms, callback) => {
+      const cancel = (): void => {
+        sleepers.delete(wake);
+        timer.cancel();
+      };
+      const fire = (): void => {
+        cancel();
+        callback();
+      };
+      const wake = (): void => {
+        cancel();
+        timer = timers.soon(fire);
+      };
+      let timer = timers.after(ms, fire);
+      sleepers.add(wake);
+      return { cancel, keepAlive: (isWanted) => timer.keepAlive(isWanted) };
+    },
+  };
+}

@@ -1,0 +1,98 @@
+/** A `FunkNode` that runs in a test cluster, and what the cluster controls it with. */
+import { checkCall, optional } from '../base/arguments.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import { FunkNode, type FunkNodeHooks } from '../node/funk-node.ts';
+import { HOOKS } from '../node/node-arguments.ts';
+import type { NodeLoop } from '../node/node-loop.ts';
+import { CREATE_RUNNER, type CreateRunner } from '../node/node-runner.ts';
+import { OPEN_CONTEXT, type OpenContext } from '../recipes/context.ts';
+import { type NodeSetup, refusePromise } from './cluster-options.ts';
+import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
+import { NodeStore } from './node-store.ts';
+import type { Schedules } from './schedules.ts';
+import { TestContext } from './test-context.ts';
+
+export class TestNode {
+  readonly node: FunkNode;
+  readonly environment: ProcessEnvironment;
+  readonly contexts: Set<TestContext> = new Set();
+  readonly #hooks: FunkNodeHooks;
+  readonly #loop: Promise<NodeLoop>;
+  #process: NodeProcess | undefined;
+  #isEnded = false;
+
+  constructor(config: NodeConfig, environment: ProcessEnvironment, schedules: Schedules) {
+    this.environment = environment;
+    let onStarted: (loop: NodeLoop) => void;
+    this.#loop = new Promise((resolve) => {
+      onStarted = resolve;
+    });
+    const createRunner: CreateRunner = (settings, hooks) => {
+      const process = new NodeProcess(settings, hooks, environment);
+      this.#process = process;
+      process.loop.subscribe(() => onStarted(process.loop));
+      if (this.#isEnded) process.end('the test cluster was stopped', 0);
+      return process;
+    };
+    this.#hooks = { [CREATE_RUNNER]: createRunner } as FunkNodeHooks;
+    const node = new FunkNode(config, this.#hooks);
+    const stop = node.stop.bind(node);
+    this.node = Object.defineProperties(node, {
+      id: { value: environment.id },
+      stop: {
+        writable: true,
+        configurable: true,
+        value: () => {
+          environment.clock.resume();
+          return environment.clusterClock.skip(stop());
+        },
+      },
+      [OPEN_CONTEXT]: { value: ((options) => this.#openContext(options, schedules)) satisfies OpenContext },
+    });
+  }
+
+  get hasStarted(): boolean {
+    return this.#process !== undefined;
+  }
+
+  get isRunning(): boolean {
+    return this.#process?.loop.isStopped === false;
+  }
+
+  /** It runs and is not paused. */
+  get isActive(): boolean {
+    return this.isRunning && !this.environment.clock.isPaused;
+  }
+
+  /** Attaches the application to the node, which has not started yet. */
+  setUp(setup: NodeSetup | undefined): void {
+    const hooks: unknown = setup?.(this.node);
+    refusePromise(hooks, 'options.setup');
+    checkCall({ 'the result of options.setup': optional(HOOKS) }, hooks);
+    const { logger, onAcquire, onRelease, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
+    Object.assign(this.#hooks, { logger, onAcquire, onRelease, servesBeforeAcquired });
+  }
+
+  createStore(): NodeStore {
+    return new NodeStore(this.#loop, this.environment.clock);
+  }
+
+  /** Ends the node and the recipes on it, as the death of their process would. Nothing is released in the store. */
+  end(reason: string, exitCode: number): void {
+    this.#isEnded = true;
+    this.#process?.end(reason, exitCode);
+    for (const context of this.contexts) void context.close(0);
+  }
+
+  #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {
+    const { clock } = this.environment;
+    const context = new TestContext(
+      { ...options, store: this.createStore(), clocks: clock, timers: clock },
+      this.node,
+      schedules,
+    );
+    this.contexts.add(context);
+    if (this.#isEnded) void context.close();
+    return context;
+  }
+}

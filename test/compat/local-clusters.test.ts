@@ -1,0 +1,58 @@
+/** The default data directories of three killed nodes of a released version: one node of this build recovers their cluster. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { resolveNodeConfig } from '../../src/config/node-config.ts';
+import { FunkNode } from '../../src/index.ts';
+import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { until } from '../peers/peer.ts';
+import { connectKvOf } from './build.ts';
+import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts';
+
+describe('three killed nodes on one machine', { concurrency: true }, () => {
+  for (const release of Object.keys(RELEASES) as Release[])
+    it(`of version ${release} are recovered by one node`, async (t) => {
+      const released = releasedBuildOrSkip(t, release);
+      if (released === undefined) return;
+      const [dataRoot, clusterName] = [mkdtempSync(join(tmpdir(), 'funknode-local-')), freshClusterName()];
+      const args = ['--zeroconf', '--interface', '127.0.0.1', '--cluster-name', clusterName, '--log-format', 'json'];
+      const old = [1, 2, 3].map(() => {
+        const child = spawn(process.execPath, [released.funknode, ...args], {
+          env: { ...process.env, XDG_STATE_HOME: dataRoot },
+        });
+        const started = { child, exited: once(child, 'exit'), output: '' };
+        for (const stream of [child.stdout, child.stderr])
+          stream.setEncoding('utf8').on('data', (text: string) => (started.output += text));
+        return started;
+      });
+      const killAll = async (): Promise<void> => {
+        for (const { child } of old) child.kill('SIGKILL');
+        await Promise.all(old.map(({ exited }) => exited));
+      };
+      t.after(async () => {
+        await killAll();
+        rmSync(dataRoot, { recursive: true, force: true });
+      });
+      for (const node of old)
+        await until('three voters', () => /"voters \w+ \w+ \w+"/.test(node.output) || node.output, PATIENCE_MS);
+      const management = /"ep.clusterfunk.management":"([^"]+)"/.exec(old[0]?.output ?? '')?.[1] ?? '';
+      const kv = await connectKvOf(released, management);
+      await kv.put('order', 'paid', { timeoutMs: PATIENCE_MS });
+      await kv.close();
+      await killAll();
+
+      await using node = new FunkNode({
+        ...resolveNodeConfig({ clusterName, interface: '127.0.0.1', zeroconf: true }),
+        dataRoot,
+      });
+      await node.start();
+      await node.ready({ timeoutMs: PATIENCE_MS });
+      const voters = (): number => node.view().configuration.voters.length;
+      await until('one voter', () => voters() === 1 || `${voters()} voters`, PATIENCE_MS);
+      assert.equal((await node.kv.get('order', { timeoutMs: PATIENCE_MS }))?.text, 'paid');
+    });
+});

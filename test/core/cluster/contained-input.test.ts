@@ -1,0 +1,60 @@
+/** An unexpected error while the core reads a packet fails that packet only. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { InvariantError } from '../../../src/base/assert.ts';
+import type { ClusterEffect, ClusterInput } from '../../../src/core/cluster/messages.ts';
+import { quietOptions } from '../../sim/options.ts';
+import type { SimulatedProcess } from '../../sim/process.ts';
+import { form, whole } from '../../sim/scenarios.ts';
+import { Simulation } from '../../sim/simulation.ts';
+import { Trace } from '../../sim/trace.ts';
+
+const FROM = { host: '10.0.0.9', port: 7946 };
+
+/** Bytes that throw when a decoder touches them. */
+function throwingBytes(error: Error): Uint8Array {
+  return new Proxy(new Uint8Array(32), {
+    get: () => {
+      throw error;
+    },
+  });
+}
+
+const INPUTS: Readonly<Record<string, (bytes: Uint8Array) => ClusterInput>> = {
+  gossip: (bytes) => ({ kind: 'datagram', channel: 'gossip', from: FROM, bytes }),
+  liveness: (bytes) => ({ kind: 'datagram', channel: 'liveness', from: FROM, bytes }),
+  peer: (bytes) => ({ kind: 'peerFrame', bytes }),
+};
+
+function startNode(): { readonly simulation: Simulation; readonly turn: (input: ClusterInput) => ClusterEffect[] } {
+  const simulation = new Simulation(quietOptions(1, { voters: 1 }), new Trace());
+  simulation.addMachine('voter');
+  form(simulation);
+  const { cluster, clock } = simulation.processes()[0] as SimulatedProcess;
+  const turn = (input: ClusterInput): ClusterEffect[] => {
+    const effects: ClusterEffect[] = [];
+    cluster.turn([input], clock.monotonic(), effects);
+    return effects;
+  };
+  return { simulation, turn };
+}
+
+describe('an error in a decoder', () => {
+  for (const [entryPoint, toInput] of Object.entries(INPUTS))
+    it(`is reported for ${entryPoint}, and the node keeps serving`, () => {
+      const { simulation, turn } = startNode();
+      const error = new TypeError('a planted mistake');
+      const failures = turn(toInput(throwingBytes(error))).filter((effect) => effect.kind === 'failure');
+      assert.deepEqual(
+        failures.map((failure) => [failure.entryPoint, failure.error]),
+        [[entryPoint, error]],
+      );
+      simulation.run(1_000);
+      whole(simulation, 'serving', 1_000);
+    });
+
+  it('stops the node if it is a broken invariant', () => {
+    const bytes = throwingBytes(new InvariantError('a planted invariant'));
+    assert.throws(() => startNode().turn({ kind: 'datagram', channel: 'gossip', from: FROM, bytes }), InvariantError);
+  });
+});

@@ -1,0 +1,53 @@
+/** Non-voters whose only voter is replaced by an empty one, on the simulated network of test/sim. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { quietOptions } from '../../../sim/options.ts';
+import { type Machine, Simulation } from '../../../sim/simulation.ts';
+import { mustBecome } from '../../../sim/swarm.ts';
+import { Trace } from '../../../sim/trace.ts';
+
+/** Two non-voters that have lost their voter, and an empty voter that does not run yet. */
+function orphaned(): { readonly simulation: Simulation; readonly workers: Machine[]; readonly fresh: Machine } {
+  const simulation = new Simulation(quietOptions(1, { shards: 12 }), new Trace());
+  const old = simulation.addMachine('voter');
+  const workers = [simulation.addMachine('non-voter'), simulation.addMachine('non-voter')];
+  for (const machine of simulation.machines) simulation.start(machine);
+  untilOperational(simulation, simulation.machines);
+  simulation.crash(old, 'killed');
+  simulation.run(15_000);
+  return { simulation, workers, fresh: simulation.addMachine('voter') };
+}
+
+function untilOperational(simulation: Simulation, machines: readonly Machine[]): void {
+  const late = (): string | undefined => machines.find((one) => simulation.view(one)?.state !== 'Operational')?.nodeId;
+  mustBecome(simulation, 'Operational', late, 30_000);
+}
+
+describe('non-voters whose voter is gone', () => {
+  it('join the cluster of a new voter, although they outnumber it', () => {
+    const { simulation, workers, fresh } = orphaned();
+    for (const { number } of workers) {
+      simulation.network.cut(number, fresh.number, ['gossip', 'peer']);
+      simulation.network.cut(fresh.number, number, ['gossip', 'peer']);
+    }
+    simulation.start(fresh);
+    untilOperational(simulation, [fresh]);
+    simulation.network.heal();
+    // A third one, which never knew the old cluster, must not be drawn into it.
+    const late = simulation.addMachine('non-voter');
+    simulation.start(late);
+    untilOperational(simulation, [...workers, late]);
+    const clusters = [fresh, ...workers, late].map((machine) => simulation.view(machine)?.clusterId);
+    assert.equal(new Set(clusters).size, 1);
+  });
+
+  it('keep an empty voter from creating a cluster, which then names the remedy', () => {
+    const { simulation, fresh } = orphaned();
+    simulation.start(fresh);
+    simulation.run(10_000);
+    assert.match(
+      simulation.view(fresh)?.waiting?.advice ?? '',
+      /only non-voting nodes of cluster .* remain.*--bootstrap/,
+    );
+  });
+});

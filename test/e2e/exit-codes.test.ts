@@ -1,0 +1,72 @@
+/** Failures outside the core do not exit with 70, and a lack of file descriptors is not blamed on the disk. */
+import assert from 'node:assert/strict';
+import { Agent, request } from 'node:http';
+import { describe, it } from 'node:test';
+import { freePort, until } from '../peers/peer.ts';
+import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+
+async function startWith(scratch: Scratch, failure: string): Promise<NodeProcess> {
+  const preload = new URL('./programs/planted-failure.js', import.meta.url).href;
+  const node = scratch.start({
+    ...{ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'] },
+    wrap: ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'],
+    env: { NODE_OPTIONS: `--import=${preload}`, PLANTED_FAILURE: failure },
+  });
+  await node.waitForState('Operational');
+  return node;
+}
+
+describe('the exit code of a node', () => {
+  for (const failure of ['exception', 'rejection'])
+    it(`is 1 after an uncaught ${failure} outside the core`, async () => {
+      await using scratch = new Scratch();
+      const node = await startWith(scratch, failure);
+      node.signal('SIGURG');
+      assert.equal((await node.ended).code, 1);
+      await until(
+        'the stack is logged',
+        () => /a planted mistake.*planted-failure/.test(node.output) || node.output,
+        PATIENCE_MS,
+      );
+    });
+
+  for (const format of ['json', 'text'])
+    it(`is 0 after a graceful stop, although its ${format} log could not be written`, async () => {
+      await using scratch = new Scratch();
+      const port = await freePort();
+      const node = scratch.start({
+        ...{ id: 'n1', cluster: freshClusterName() },
+        args: ['--bootstrap', `--log-format=${format}`, `--http-endpoint=127.0.0.1:${port}`],
+        wrap: ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'],
+      });
+      const isReady = async (): Promise<true | string> => {
+        assert.ok(node.isRunning, 'the node keeps running');
+        return (await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => undefined))?.ok || 'not ready';
+      };
+      await until('the node is ready', isReady, PATIENCE_MS);
+      node.signal('SIGTERM');
+      assert.equal((await node.ended).code, 0);
+    });
+
+  it('is 71 when other code in the process has taken all file descriptors', async () => {
+    await using scratch = new Scratch();
+    const node = await startWith(scratch, 'descriptors');
+    // One connection, opened while descriptors are left.
+    const options = { method: 'POST', agent: new Agent({ keepAlive: true, maxSockets: 1 }) };
+    const url = `http://${await node.endpoint('ep.client')}/v3/kv/put`;
+    const body = JSON.stringify({ key: 'YQ==', value: Buffer.alloc(500_000).toString('base64') });
+    const put = (): Promise<string> =>
+      new Promise((resolve) => {
+        request(url, options, (response) => resolve(String(response.resume().statusCode)))
+          .on('error', (error) => resolve(String(error)))
+          .end(body);
+      });
+    assert.equal(await put(), '200');
+    node.signal('SIGURG');
+    const write = async (): Promise<true | string> => !node.isRunning || (await put());
+    await until('the log needs a new file', write, PATIENCE_MS);
+    assert.equal((await node.ended).code, 71, node.output);
+    await until('the cause is logged', () => /out of file descriptors/.test(node.output) || node.output, PATIENCE_MS);
+    assert.doesNotMatch(node.output, /state on disk is unknown|free space/);
+  });
+});

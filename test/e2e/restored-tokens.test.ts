@@ -1,0 +1,59 @@
+/** Lock tokens and shard epochs rise through every way of restoring or forcing a cluster. raft.md I-29. */
+import assert from 'node:assert/strict';
+import { cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { assertAbove, type IssuedTokens, issueTokens } from './issued-tokens.ts';
+import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
+import { funkctlAgain, funknodeAgain, kill } from './program-runs.ts';
+
+it('I-29: issues higher tokens after each restore of one backup, and after a forced start of an old copy', async () => {
+  await using scratch = new Scratch();
+  const cluster = freshClusterName();
+  const place = (name: string): string => join(scratch.folder, name);
+  const start = (id: string, folder: string, ...args: string[]): NodeProcess =>
+    scratch.start({ id, cluster, dataDir: place(folder), args });
+  const restore = async (folder: string, ...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await funknodeAgain(
+      'restore',
+      place('backup'),
+      '--data-dir',
+      place(folder),
+      ...args,
+    );
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+
+  const original = start('n1', 'original', '--bootstrap');
+  await settled([original]);
+  assert.equal((await funkctlAgain(original, 'backup', place('backup'))).code, 0);
+  let last: IssuedTokens = await issueTokens(original);
+  await kill(original);
+  const expectHigherTokens = async (...nodes: [NodeProcess, ...NodeProcess[]]): Promise<void> => {
+    await settled(nodes);
+    const tokens = await issueTokens(nodes[0]);
+    assertAbove(tokens, last);
+    last = tokens;
+    await Promise.all(nodes.map(kill));
+  };
+
+  await restore('once');
+  cpSync(place('once'), place('copy'), { recursive: true });
+  await expectHigherTokens(start('n1', 'once', '--zeroconf'));
+  await restore('twice');
+  await expectHigherTokens(start('n1', 'twice', '--zeroconf'));
+  await expectHigherTokens(start('n1', 'copy', '--zeroconf', '--force-new-cluster'));
+
+  writeFileSync(place('peers.json'), '["n3", "n2", "n1"]');
+  const together = (id: string): Promise<string> => restore(id, '--node-id', id, '--peers', place('peers.json'));
+  assert.match(await together('n3'), /it waits for n1, .*first leader/);
+  assert.match(await together('n1'), /log starts at \d{13,} .*revisions at \d{14,}/);
+  await together('n2');
+  const [n2, n3] = [start('n2', 'n2', '--zeroconf'), start('n3', 'n3', '--zeroconf')];
+  await n2.waitFor('that it waits for a leader', ({ event }) => event === 'waiting');
+  await expectHigherTokens(n2, n3, start('n1', 'n1', '--zeroconf'));
+
+  const refused = await funknodeAgain('restore', place('backup'), '--data-dir', place('x'), '--token-floor', '12');
+  assert.deepEqual([refused.code, /"12" is not a timestamp with a time zone/.test(refused.stderr)], [78, true]);
+});

@@ -1,0 +1,137 @@
+/** The programs of the manual and of examples/: how they are found, and how one runs in a cell. */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Cell, Restriction } from './cells.ts';
+import { Machine } from './machine.ts';
+import { readBlocks } from './manual-blocks.ts';
+import { findBlocks, SESSIONS } from './sessions.ts';
+
+export interface Program {
+  readonly name: string;
+  /** Its source, from the root of the project. */
+  readonly file: string;
+  readonly text: string;
+  readonly args?: string;
+  /** What it must print. */
+  readonly prints: readonly RegExp[];
+  /** It runs until Ctrl-C, which it gets when it has printed this. */
+  readonly interruptAfter?: string;
+  /** It starts all nodes of its cluster. */
+  readonly isSelfContained?: boolean;
+  readonly only?: Restriction;
+}
+
+const SELF_CONTAINED: Partial<Program> = {
+  isSelfContained: true,
+  only: { placement: 'embedded', because: 'it creates a whole cluster of embedded nodes' },
+};
+
+const TEST_CLUSTER: Partial<Program> = {
+  isSelfContained: true,
+  only: { placement: 'embedded', security: 'plain', because: 'a test cluster runs in one process, without TLS' },
+};
+
+/** Any other file directly in examples/ runs without arguments, and must print `done` last. */
+const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
+  'examples/client.ts': { args: '10.0.0.1', interruptAfter: 'synced:', prints: [/^status: n1 is \w+/mu] },
+  'examples/recipes.ts': { args: '10.0.0.1:2379' },
+  'examples/demo/demo.ts': {
+    args: '--rate 60 --seconds 4',
+    prints: [/^Counted: (\d+) additions were acknowledged, the store holds \1\b/mu],
+    isSelfContained: true,
+    only: {
+      placement: 'embedded',
+      security: 'plain',
+      because: 'it starts three applications at once, and has no step in which the first could issue a token',
+    },
+  },
+};
+
+/** `root` is a checkout. */
+export function readPrograms(root: string): Program[] {
+  const blocks = readBlocks(root);
+  const savingSteps = SESSIONS.flatMap(({ steps }) => steps).filter(({ saveAs }) => saveAs !== undefined);
+  const runBySessions = new Set(savingSteps.flatMap((step) => findBlocks(blocks, step)));
+  const printed = blocks
+    .filter((block) => block.kind === 'program' && !runBySessions.has(block))
+    .map(({ name, language, text }) => ({
+      name,
+      file: `manual/${name.replace(/\W/gu, '-')}.${language}`,
+      text,
+      prints: promisedLines(text),
+      ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
+      ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
+    }));
+  const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));
+  const files = [...new Set([...names.map((name) => `examples/${name}`), ...Object.keys(SPECIAL)])].map((file) => {
+    const text = readFileSync(join(root, file), 'utf8');
+    return {
+      name: file,
+      file,
+      text,
+      prints: [/^done\n$(?!.)/msu],
+      ...(createsNode(text) && SELF_CONTAINED),
+      ...SPECIAL[file],
+    };
+  });
+  return [...printed, ...files];
+}
+
+function createsNode(text: string): boolean {
+  return text.includes('new FunkNode(');
+}
+
+/** A comment `// prints: …` after `console.log` promises a line; `…` stands for anything. */
+function promisedLines(text: string): RegExp[] {
+  const escaped = (part: string): string => part.replace(/[.*+?^${}()|[\]\\]/gu, '\\$&');
+  return [...text.matchAll(/console\.log\(.*\); \/\/ prints: (.*)$/gmu)].map(
+    ([, line = '']) => new RegExp(`^${line.split('…').map(escaped).join('.*')}$`, 'mu'),
+  );
+}
+
+/** `project` comes from `createExampleProject`. */
+export async function runProgram(project: string, cell: Cell, program: Program): Promise<void> {
+  using machine = new Machine(project, cell);
+  const command = `${await prepare(machine, project, cell, program)} ${program.args ?? ''}`;
+  const script =
+    program.interruptAfter === undefined
+      ? command
+      : `: >example.log; ${command} >example.log & echo $! >example.pid
+         background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
+  const outcome = await machine.run(script);
+  const missing = program.prints.filter((line) => !line.test(outcome.out));
+  if (outcome.code !== 0 || outcome.errors !== '' || missing.length > 0)
+    assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);
+}
+
+/** Starts what the program needs, and returns the command that runs it. */
+async function prepare(machine: Machine, project: string, cell: Cell, program: Program): Promise<string> {
+  const { text, file, isSelfContained } = program;
+  const built = join(project, 'out', file.replace(/\.ts$/u, '.js'));
+  const isEmbedded = cell.placement === 'embedded';
+  if (isSelfContained === true || (createsNode(text) && isEmbedded)) return `node ${built}`;
+
+  if (createsNode(text)) {
+    // The example's node is to own all shards, as it does alone.
+    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true } });
+    if (cell.security === 'secured') machine.env['EXAMPLE_TOKEN'] = await machine.createToken();
+    return `node ${built}`;
+  }
+  if (isEmbedded && /\b(?:openClusterReader|coordination)\(/u.test(text)) {
+    machine.env['EXAMPLE_PROGRAM'] = built;
+    return `node ${join(project, 'variant', 'with-embedded-node.js')}`;
+  }
+  // A reader looks for the shop, which only an application can serve. Other clients call an application's node, or the program.
+  const needsShop = text.includes('openClusterReader(');
+  await machine.startCluster({ nodes: 1, application: needsShop || isEmbedded ? 'shop-application.js' : undefined });
+  if (cell.security === 'plain' || /from '(?:funknode|\.\.\/src)/u.test(text)) return `node ${built}`;
+  // A gRPC client that does not use this package takes the certificate as files.
+  const files = ['CACERT', 'KEY', 'CERT'].map((name) => `readPem(process.env.ETCDCTL_${name})`);
+  // grpc-js would send the IP address as the TLS server name, which Node.js 26 refuses. The certificate is still checked against the address.
+  const verify = `{ checkServerIdentity: (_, certificate) => checkServerIdentity('10.0.0.1', certificate) }`;
+  const channel = `createSsl(${files.join(', ')}, ${verify}), { 'grpc.ssl_target_name_override': 'funknode' }`;
+  const secured = `import { checkServerIdentity } from 'node:tls';\n${readFileSync(built, 'utf8').replace('createInsecure()', channel)}`;
+  writeFileSync(join(machine.home, 'client.mjs'), `import { readFileSync as readPem } from 'node:fs';\n${secured}`);
+  return 'node client.mjs';
+}

@@ -1,0 +1,85 @@
+/** A user's project that has installed the packed tarball and compiled the examples against its types. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { createPackedProject } from '../install/packed-project.ts';
+import { importsOf } from '../tools/source-text.ts';
+import { packageOf, ROOT } from '../tools/source-tree.ts';
+import type { Program } from './example-programs.ts';
+
+const COMPILER_OPTIONS = {
+  module: 'nodenext',
+  target: 'es2023',
+  lib: ['es2023'],
+  types: ['node'],
+  strict: true,
+  skipLibCheck: true,
+  allowJs: true,
+  outDir: 'out',
+  rootDir: '.',
+  rewriteRelativeImportExtensions: true,
+};
+
+/** `programs` are those of the checkout `root`. They are compiled into `out/` of the project. */
+export function createExampleProject(project: string, root: string, programs: readonly Program[]): void {
+  createPackedProject(project);
+  cpSync(join(root, 'examples'), join(project, 'examples'), { recursive: true });
+  const sources = new Map(programs.map(({ file, text }) => [file, text]));
+  for (const name of readdirSync(join(root, 'examples'), { recursive: true, encoding: 'utf8' }))
+    if (name.endsWith('.ts')) sources.set(`examples/${name}`, readFileSync(join(root, 'examples', name), 'utf8'));
+  sources.set('manual/shop.ts', readFileSync(join(ROOT, 'test/examples/programs/shop.ts'), 'utf8'));
+  for (const [file, source] of sources) {
+    const text = source.replace(/'(?:\.\.\/)+src\/(\w+)\.ts'/gu, (_, entry: string) => `'${entryPoint(entry)}'`);
+    write(join(project, file), text);
+    for (const { from } of importsOf(text)) if (!/^(?:\.|node:)/u.test(from)) linkPackage(project, packageOf(from));
+  }
+  // The package and the checkout's tracing SDK must share one copy of the API, as they do in a user's project.
+  rmSync(join(project, 'node_modules/@opentelemetry/api'), { recursive: true, force: true });
+  linkPackage(project, '@opentelemetry/api');
+  write(
+    join(project, 'tsconfig.json'),
+    JSON.stringify({ compilerOptions: COMPILER_OPTIONS, files: [...sources.keys()] }),
+  );
+  const compiler = [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', project];
+  const { status, stdout } = spawnSync(process.execPath, compiler, { encoding: 'utf8' });
+  assert.equal(status, 0, `the examples do not compile:\n${stdout}`);
+  installVariants(project);
+}
+
+function entryPoint(name: string): string {
+  return name === 'index' ? 'funknode' : `funknode/${name}`;
+}
+
+/** Packages that an example uses besides this one, and their types, come from the checkout. */
+function linkPackage(project: string, name: string): void {
+  for (const one of [name, `@types/${name}`]) {
+    const [from, to] = [join(ROOT, 'node_modules', one), join(project, 'node_modules', one)];
+    if (existsSync(to) || !existsSync(from)) continue;
+    mkdirSync(dirname(to), { recursive: true });
+    symlinkSync(from, to);
+  }
+}
+
+/** The compiled examples find a package `funknode` nearer than the installed one, which adapts it to the cell: see `programs/variant.ts`. */
+function installVariants(project: string): void {
+  cpSync(join(ROOT, 'dist/test/examples/programs'), join(project, 'variant'), { recursive: true });
+  const nearer = join(project, 'out/node_modules/funknode');
+  const installed = JSON.parse(readFileSync(join(project, 'node_modules/funknode/package.json'), 'utf8')) as {
+    readonly exports: Readonly<Record<string, unknown>>;
+  };
+  const exports: Record<string, string> = {};
+  for (const entry of Object.keys(installed.exports).filter((name) => !name.endsWith('.json'))) {
+    const name = entry === '.' ? 'index' : entry.slice(2);
+    const variant = join(project, 'variant', `variant-${name}.js`);
+    if (!existsSync(variant)) write(variant, `export * from '${entryPoint(name)}';\n`);
+    write(join(nearer, `${name}.js`), `export * from '${variant}';\n`);
+    exports[entry] = `./${name}.js`;
+  }
+  write(join(nearer, 'package.json'), JSON.stringify({ name: 'funknode', type: 'module', exports }));
+}
+
+function write(file: string, text: string): void {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
+}

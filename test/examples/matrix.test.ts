@@ -1,0 +1,67 @@
+/**
+ * Runs the examples of the manual and of examples/ from the packed tarball. In a run of all tests it takes the one cell that the commit selects.
+ * `npm run test:examples` takes all cells. Its arguments narrow that down: `secured`, `plain`, `embedded`, `remote`, a version of Node.js, or part of an
+ * example's name. `--ci` keeps to the cells that CI rotates through.
+ */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { budget } from '../budget.ts';
+import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { skipWithout } from '../peers/peer.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { appliesTo, CELLS, CI_CELLS, type Cell, cellOfCommit, isNamed, type Restriction } from './cells.ts';
+import { readPrograms, runProgram } from './example-programs.ts';
+import { createExampleProject } from './example-project.ts';
+import { readBlocks } from './manual-blocks.ts';
+import { checkYaml, runSession } from './run-session.ts';
+import { SESSIONS } from './sessions.ts';
+
+/** Examples spend much of their time waiting for elections and for stops. */
+const CONCURRENCY = 2;
+
+interface Example {
+  readonly name: string;
+  readonly only?: Restriction | undefined;
+  run(cell: Cell): Promise<void>;
+}
+
+const words: readonly string[] = process.argv.slice(2).filter((word) => word !== '--all' && word !== '--ci');
+const cellWords: readonly string[] = words.filter((word) => CELLS.some((cell) => isNamed(cell, word)));
+const nameParts: readonly string[] = words.filter((word) => !cellWords.includes(word));
+
+function selectCells(): readonly Cell[] {
+  if (process.argv.includes('--all') || budget({ full: false, long: true }))
+    return (process.argv.includes('--ci') ? CI_CELLS : CELLS).filter((cell) =>
+      cellWords.every((word) => isNamed(cell, word)),
+    );
+  return [cellOfCommit(execFileSync('git', ['rev-parse', 'HEAD'], { cwd: ROOT, encoding: 'utf8' }))];
+}
+
+const skip =
+  skipWithoutNamespaces() || ['etcdctl', 'serf', 'promtool', 'curl', 'openssl'].map(skipWithout).find(Boolean);
+
+describe('the examples, from the tarball', { skip: skip ?? false }, () => {
+  const project = mkdtempSync(join(tmpdir(), 'funknode-examples-'));
+  const blocks = readBlocks(ROOT);
+  const programs = readPrograms(ROOT);
+  const all: readonly Example[] = [
+    ...SESSIONS.map((session) => ({ ...session, run: (cell: Cell) => runSession(project, cell, session, blocks) })),
+    ...programs.map((program) => ({ ...program, run: (cell: Cell) => runProgram(project, cell, program) })),
+    { name: 'YAML files', run: (cell) => checkYaml(project, cell, blocks) },
+  ];
+  const examples = all.filter(({ name }) => nameParts.length === 0 || nameParts.some((part) => name.includes(part)));
+  const cells = selectCells();
+  assert.ok(examples.length > 0 && cells.length > 0, `nothing matches ${words.join(' ')}`);
+
+  before(() => createExampleProject(project, ROOT, programs));
+  after(() => rmSync(project, { recursive: true, force: true }));
+
+  for (const cell of cells)
+    describe(`${cell.node} ${cell.security} ${cell.placement}`, { concurrency: CONCURRENCY }, () => {
+      for (const { name, only, run } of examples) if (appliesTo(cell, only)) it(name, () => run(cell));
+    });
+});

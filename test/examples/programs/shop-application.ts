@@ -1,0 +1,5 @@
+/** An application with an embedded node that serves the shop, for examples of remote clients. */
+import { node } from './application.ts';
+import { serveShop } from './shop-servers.ts';
+
+await serveShop(node);

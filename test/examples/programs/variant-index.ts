@@ -1,0 +1,36 @@
+/** Replaces `funknode`. A node creates or joins a secured cluster if the cell is secured, and is a non-voter of a running cluster if it is remote. */
+import assert from 'node:assert/strict';
+import * as real from 'funknode';
+import { connectManagement } from 'funknode/client';
+import { clientOptions, IS_EMBEDDED, IS_SECURED } from './variant.ts';
+
+export * from 'funknode';
+
+/** From the running cluster, or from the example's first node. */
+let token: string | undefined = process.env['EXAMPLE_TOKEN'];
+
+export class FunkNode extends real.FunkNode {
+  readonly #issuesToken: boolean;
+
+  constructor(options: real.NodeOptions = {}, hooks?: real.FunkNodeHooks) {
+    const security: real.NodeOptions = token === undefined ? { secure: true } : { token };
+    super({ ...options, ...(IS_SECURED && security), ...(!IS_EMBEDDED && { role: 'non-voter' }) }, hooks);
+    this.#issuesToken = IS_SECURED && options.bootstrap === true;
+  }
+
+  override async start(): Promise<void> {
+    await super.start();
+    if (!this.#issuesToken) return;
+    await this.ready();
+    const management = this.view().endpoints.get('ep.clusterfunk.management');
+    assert.ok(management !== undefined);
+    const client = await connectManagement(real.formatEndpoint(management), clientOptions());
+    ({ token } = await client.createToken({ nodeRole: 'voter' }));
+    client.close();
+  }
+
+  override stop(): Promise<void> {
+    assert.equal(this.tls !== undefined, IS_SECURED, 'the node is secured exactly if the cell is');
+    return super.stop();
+  }
+}

@@ -1,0 +1,351 @@
+/**
+ * How each block of shell commands in the manual is run, or why it is not. `test/docs-examples.test.ts` fails for a block that is not named here.
+ *
+ * A session has one machine, with `nodes` running nodes: n1, n2 and n3 at 10.0.0.1, 10.0.0.2 and 10.0.0.3. `bin/` has its `sudo` and `systemctl`.
+ */
+import type { Restriction } from './cells.ts';
+import type { Block } from './manual-blocks.ts';
+
+/** All blocks of the page that contain this text, or match it. */
+export interface BlockSelector {
+  readonly page: string;
+  readonly block: string | RegExp;
+}
+
+export interface Step extends BlockSelector {
+  /** Real values for the placeholders of the manual. */
+  readonly replace?: Readonly<Record<string, string>>;
+  /** What the manual says to change in a secured cluster. */
+  readonly replaceIfSecured?: Readonly<Record<string, string>>;
+  /** Scripts for what the text around the block says to do, and to check the result. */
+  readonly before?: string;
+  readonly after?: string;
+  /** The block keeps running, under this name for `bin/background`. */
+  readonly background?: string;
+  /** The block is a program that is saved under this name for a later step. It does not run as a separate example. */
+  readonly saveAs?: string;
+  /** `exactly`: the output that the block shows. */
+  readonly prints?: RegExp | 'exactly';
+  /** By default only 0. */
+  readonly exitCodes?: readonly number[];
+  readonly only?: Restriction;
+}
+
+export interface Session {
+  readonly name: string;
+  readonly nodes: 0 | 1 | 3;
+  readonly settings?: Readonly<Record<string, unknown>>;
+  readonly env?: Readonly<Record<string, string>>;
+  /** Runs before the nodes start. */
+  readonly setup?: string;
+  readonly steps: readonly Step[];
+  readonly only?: Restriction;
+}
+
+export function findBlocks(blocks: readonly Block[], selector: BlockSelector): Block[] {
+  const { block } = selector;
+  const matches = (text: string): boolean => (typeof block === 'string' ? text.includes(block) : block.test(text));
+  return blocks.filter(({ page, text, kind }) => kind !== 'output' && page === selector.page && matches(text));
+}
+
+const OPERATING = 'docs/operating.md';
+const RECOVERY = 'docs/recovery.md';
+const SECURITY = 'docs/security.md';
+const TOUR = 'docs/tour.md';
+const DATA = 'var/lib/funknode/data';
+const TO_N1 = { '127.0.0.1': '10.0.0.1' };
+const NEW_TOKEN = '--token "$(funkctl token create)"';
+const OLD_KEY = 'MDEyMzQ1Njc4OWFiY2RlZg==';
+const NEW_KEY = 'ZmVkY2JhOTg3NjU0MzIxMA==';
+const KEY_IS_THERE = 'test "$(funkctl kv get kept)" = yes';
+
+const awaitReady = (name: string): string => `background await ${name} 'Operational'`;
+const awaitOutput = (command: string, pattern: string): string =>
+  `until ${command} | grep -Eq '${pattern}'; do sleep 0.5; done`;
+
+export const SESSIONS: readonly Session[] = [
+  {
+    name: 'operating three nodes',
+    nodes: 3,
+    steps: [
+      { page: 'README.md', block: 'funkctl shards', prints: /^n3 .*alive.*Total shards: 10000/msu },
+      { page: TOUR, block: 'funkctl nodes', prints: /^Voters: +3.*n3 +Voter/msu },
+      {
+        page: TOUR,
+        block: 'funkctl watch',
+        replace: { '127.0.0.1:33511': '10.0.0.2:7948' },
+        background: 'watch',
+        after: "background await watch 'node n2 of clusterfunk'",
+      },
+      { page: TOUR, block: '/readyz', replace: TO_N1, prints: /"node":"n1"/u },
+      { page: OPERATING, block: 'funkctl status | grep', prints: /^State:.*^Voters:/msu },
+      // A busy machine causes warnings.
+      { page: OPERATING, block: '$ funkctl check', prints: /^FUNKNODE \w+ - /u, exitCodes: [0, 1, 2] },
+      { page: OPERATING, block: '$ funkctl pause', prints: /paused for 2h00m/u, after: 'funkctl resume' },
+      { page: OPERATING, block: '$ funkctl events', prints: /command +pause/u },
+      {
+        page: OPERATING,
+        block: 'funkctl rtt',
+        replace: { db1: 'n1', db2: 'n2' },
+        before: awaitOutput('funkctl rtt n1 n2', 'rtt'),
+      },
+      {
+        page: OPERATING,
+        block: '$ funkctl reload',
+        before: `sed -i 's/^{/{"shard-weight":2,/' n1.yaml`,
+        prints: /changed: shard-weight 2/u,
+        only: { placement: 'remote', because: 'an embedded node has no settings file' },
+      },
+      {
+        page: OPERATING,
+        block: 'restart-permit acquire',
+        // The machine reaches no registry, and has the package already.
+        replace: { 'sudo npm install -g': ':', 'OWN-ADDRESS': '10.0.0.1' },
+        replaceIfSecured: { 'http://': '-k https://' },
+        prints: /"ready":true/u,
+      },
+      {
+        page: RECOVERY,
+        block: 'funkctl node rm',
+        before: `until funkctl status | grep -q 'Leader ID: *n[12]'; do funkctl step-down || sleep 1; done`,
+      },
+    ],
+  },
+  {
+    name: 'replacing the data of one of three nodes',
+    nodes: 3,
+    steps: [
+      {
+        page: RECOVERY,
+        block: 'recover rejoin',
+        before: `funkctl kv put kept yes; ${awaitOutput('funkctl status', 'Voters: *3')}; background stop n1 KILL`,
+        after: `until ${KEY_IS_THERE}; do sleep 0.5; done`,
+      },
+    ],
+  },
+  {
+    name: 'keys and values',
+    nodes: 1,
+    steps: [
+      { page: 'docs/kv.md', block: '$ funkctl kv put', prints: 'exactly' },
+      { page: 'docs/etcd.md', block: '$ etcdctl put', prints: 'exactly' },
+      { page: 'docs/etcd.md', block: '/v3/kv/range', replace: TO_N1, prints: /"value":"MTAw"/u },
+      { page: RECOVERY, block: '> keys.json', replace: { STOPPED: '10.0.0.1' }, after: 'funkctl kv del config/limit' },
+      {
+        page: RECOVERY,
+        block: 'readFileSync("keys.json"',
+        replace: { 'GOES-ON': '10.0.0.1' },
+        after: 'test "$(funkctl kv get config/limit)" = 100',
+      },
+      {
+        page: 'docs/etcd.md',
+        block: 'etcdctl auth enable',
+        prints: /^open$/mu,
+        only: { security: 'plain', because: 'a secured cluster has root and enforces users from its start' },
+      },
+    ],
+  },
+  {
+    name: 'backups and recovery',
+    nodes: 1,
+    steps: [
+      { page: OPERATING, block: 'funknode.service', replace: { '$(npm root -g)': 'node_modules' } },
+      { page: OPERATING, block: 'mkdir -p /var/backups', before: 'funkctl kv put kept yes', prints: /is valid/u },
+      { page: RECOVERY, block: 'recover inspect', before: 'background stop n1 KILL', prints: /^last entry/mu },
+      { page: RECOVERY, block: 'force-new-cluster /var', after: `systemctl start n1; ${KEY_IS_THERE}` },
+      {
+        page: RECOVERY,
+        block: 'funknode restore cluster.backup',
+        replace: { ' -o funknode': '', 'FILE.backup': 'var/backups/funknode/*.backup' },
+        before: `background stop n1 KILL; mv ${DATA} lost`,
+        after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}`,
+      },
+      {
+        page: RECOVERY,
+        block: '--peers peers.json',
+        before: `background stop n1 KILL; funknode backup save ${DATA} var/lib/funknode/furthest.backup`,
+        prints: /one of the voters \(n1, n2\)/u,
+      },
+    ],
+  },
+  {
+    name: 'starting the service',
+    nodes: 1,
+    steps: [
+      { page: RECOVERY, block: /^sudo systemctl start funknode\n$/u, before: 'background stop n1 KILL' },
+      { page: OPERATING, block: /^sudo systemctl enable --now funknode\n$/u, before: 'background stop n1 KILL' },
+      {
+        page: OPERATING,
+        block: 'funknode recover admin',
+        before: 'background stop n1 KILL; rm -r .config/funkctl',
+        prints: /^fnk1-/mu,
+        only: { security: 'secured', because: 'it creates credentials' },
+      },
+    ],
+  },
+  {
+    name: 'service nodes, seeds and Serf agents',
+    nodes: 1,
+    steps: [
+      {
+        page: 'docs/clients.md',
+        block: '--service-name shop',
+        // The node keeps running, so the next command is for another terminal.
+        replace: { '8080\n': `8080 >shop.log 2>&1 &\n${awaitOutput('funkctl endpoints', 'ep.shop')}\n` },
+        replaceIfSecured: { '--join': `${NEW_TOKEN} --join` },
+        prints: /10\.0\.0\.9:8080/u,
+      },
+      {
+        page: 'docs/clients.md',
+        block: 'funknode seed',
+        // n1 has these ports.
+        replace: { ':7946': ':9946', ':7950': ':9950' },
+        replaceIfSecured: { '--node-id': `${NEW_TOKEN} --join 10.0.0.1:7946 --node-id` },
+        background: 'seed',
+        after: `until funkctl join 10.0.0.1:9946; do sleep 0.5; done; ${awaitOutput('funkctl members', 'seed-1')}`,
+      },
+      {
+        page: TOUR,
+        block: '$ serf agent',
+        replace: {
+          '-bind 127.0.0.1': '-bind 10.0.0.1',
+          '127.0.0.1:7946 &': `10.0.0.1:7946 >serf.log 2>&1 &\n${awaitOutput('funkctl members', 'web1')}`,
+        },
+        prints: /^web1 +NonMember/mu,
+        only: { security: 'plain', because: 'the agent has no key for the gossip of a secured cluster' },
+      },
+    ],
+  },
+  {
+    name: 'users and certificates',
+    nodes: 1,
+    only: { security: 'secured', because: 'it manages credentials' },
+    steps: [
+      { page: SECURITY, block: 'token create ann', prints: /^fnk1-/u },
+      { page: SECURITY, block: 'role add shop', after: 'funkctl role delete shop' },
+      { page: 'docs/recipes.md', block: 'role add shop' },
+      {
+        page: SECURITY,
+        block: 'funkctl certificate certs',
+        // etcdctl refuses an option that the environment also sets.
+        replace: { 'etcdctl ': 'env -i PATH="$PATH" etcdctl ', 'curl ': 'curl -q ' },
+        prints: /^funknode_/mu,
+      },
+      { page: SECURITY, block: 'recover admin', before: 'rm -r .config/funkctl', after: 'funkctl whoami' },
+      { page: SECURITY, block: 'rotate-ca', after: 'funkctl kv put rotated yes' },
+    ],
+  },
+  {
+    name: 'changing the gossip key',
+    nodes: 1,
+    setup: `umask 077; echo '["${OLD_KEY}"]' >gossip.json`,
+    settings: { 'keyring-file': 'gossip.json' },
+    steps: [
+      {
+        page: SECURITY,
+        block: 'keys install NEW',
+        replace: { ' NEW ': ` ${NEW_KEY} `, ' OLD': ` ${OLD_KEY}` },
+        after: `! grep ${OLD_KEY} gossip.json`,
+      },
+    ],
+  },
+  {
+    name: "the README's secured cluster and lock",
+    nodes: 0,
+    only: { security: 'secured', placement: 'remote', because: 'it starts the program with --secure' },
+    steps: [
+      {
+        page: 'README.md',
+        block: 'funknode --secure',
+        background: 'first',
+        after: `${awaitReady('first')}; until funkctl members; do sleep 0.5; done`,
+      },
+      ...['second', 'third'].map((name) => ({
+        page: 'README.md',
+        block: '--token fnk1-…',
+        replace: { '--token fnk1-…': NEW_TOKEN },
+        background: name,
+        after: awaitReady(name),
+      })),
+      {
+        page: 'README.md',
+        block: 'funkctl nodes',
+        before: awaitOutput('funkctl status', 'Voters: *3'),
+        prints: /(?: Voter +alive\n.*){3}/u,
+      },
+      { page: 'README.md', block: 'shared.lock(', saveAs: 'lock.mjs' },
+      {
+        page: 'README.md',
+        block: 'node lock.mjs',
+        prints: /^(?:acquired the lock, fencing token \d+\nreleasing the lock\n){2}$/u,
+      },
+    ],
+  },
+  {
+    name: 'certificates of your own',
+    nodes: 0,
+    only: { security: 'secured', placement: 'remote', because: 'it starts the program with certificates' },
+    env: { FUNKCTL_CA_FILE: 'ca.crt', FUNKCTL_CERT_FILE: 'tls.crt', FUNKCTL_KEY_FILE: 'tls.key' },
+    setup: `umask 077; echo '["${OLD_KEY}"]' >gossip.json
+      new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes'
+      $new -subj /CN=ca -keyout ca.key -out ca.crt
+      $new -subj /CN=root -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \\
+        -addext extendedKeyUsage=serverAuth,clientAuth -addext subjectAltName=IP:10.0.0.1`,
+    steps: [
+      {
+        page: SECURITY,
+        block: '--cert-file tls.crt',
+        background: 'own',
+        after: `${awaitReady('own')}; funkctl status`,
+      },
+    ],
+  },
+  {
+    name: "Easegress's options",
+    nodes: 0,
+    only: { security: 'plain', placement: 'remote', because: 'it starts the program with http:// URLs' },
+    env: { HOST1: '10.0.0.1', HOST2: '10.0.0.2', HOST3: '10.0.0.3' },
+    steps: [
+      { page: 'docs/easegress.md', block: '--initial-cluster', background: 'machine-1' },
+      {
+        page: 'docs/easegress.md',
+        block: '--initial-cluster',
+        replace: { '"machine-1"': '"machine-2"', ' $HOST1': ' $HOST2', ' http://$HOST1': ' http://$HOST2' },
+        background: 'machine-2',
+        after: awaitReady('machine-1'),
+      },
+      { page: 'docs/easegress.md', block: '"secondary"', background: 'machine-4', after: awaitReady('machine-4') },
+      { page: 'docs/easegress.md', block: 'get member', prints: /^machine-4 +secondary/mu },
+    ],
+  },
+];
+
+export interface Exclusion extends BlockSelector {
+  readonly because: string;
+}
+
+/** An empty `block` selects all blocks of the page. */
+export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
+  {
+    page: 'README.md',
+    block: 'npm ci && npm start',
+    because: 'it needs a checkout; test/smoke.test.ts starts such nodes',
+  },
+  { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
+  { page: 'docs/protocols/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
+  { page: 'docs/CONTRIBUTING.md', block: '', because: 'it is for developers, and needs a checkout' },
+  { page: 'docs/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
+  { page: 'docs/platforms.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
+  { page: 'docs/deploy.md', block: 'podman build', because: 'it needs a container engine and an image registry' },
+  { page: 'docs/deploy.md', block: 'kubectl apply', because: 'it needs a Kubernetes cluster' },
+  {
+    page: OPERATING,
+    block: 'useradd',
+    because: 'it changes the real machine; test/install/ installs the tarball in a project',
+  },
+];
+
+/** Files below examples/ that no program of the matrix uses, by the start of their path. */
+export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
+  'examples/deploy/': 'they need systemd, a container engine or Kubernetes',
+};

@@ -1,0 +1,20 @@
+/** Failure reporters for tests of servers. */
+import type { ReportFailure } from '../src/model/contained-failures.ts';
+
+/** For tests that expect no internal error: a report becomes an uncaught exception, which fails the test file. */
+export const failTest: ReportFailure = (error, operation) => {
+  setImmediate(() => {
+    throw new Error(`${operation} reported an internal error`, { cause: error });
+  });
+};
+
+export interface RecordedFailures {
+  readonly report: ReportFailure;
+  readonly reported: { readonly error: unknown; readonly operation: string }[];
+}
+
+/** For tests that inject an internal error. */
+export function recordFailures(): RecordedFailures {
+  const reported: RecordedFailures['reported'] = [];
+  return { report: (error, operation) => void reported.push({ error, operation }), reported };
+}

@@ -1,0 +1,83 @@
+/** The README's library example, followed by `programs/checks.ts`, as the application of a project that has installed the package. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { after } from 'node:test';
+import { transformSync } from 'esbuild';
+import type { NodeOptions } from '../../src/index.ts';
+import { ROOT } from '../tools/source-tree.ts';
+
+const ENDPOINTS = ['serf', 'raft', 'management', 'liveness', 'http', 'client'];
+/** Bun and Deno would otherwise report crashes and look for updates. */
+const OFFLINE = { DO_NOT_TRACK: '1', DENO_NO_UPDATE_CHECK: '1', NO_COLOR: '1', CI: '1' };
+
+export interface RunOptions {
+  readonly node?: NodeOptions;
+  /** `recipe` is quicker: it leaves out the servers and the second node. */
+  readonly checks?: 'all' | 'recipe';
+}
+
+/** Returns a directory that is deleted after the tests of the file. */
+export function scratchDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'funknode-loading-'));
+  after(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+export function writeFiles(directory: string, files: Readonly<Record<string, string>>): void {
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), text);
+  }
+}
+
+/** A TypeScript module that exports the example as `async function example()`, followed by `end`. */
+export function exampleSource(end = 'void example();'): string {
+  const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
+  const [, imports = '', body = ''] = readme ?? [];
+  const [options, stop] = ['{ zeroconf: true }', 'await node.stop();'];
+  assert.ok(body.includes(options) && body.includes(stop), `the README has another example:\n${body}`);
+  const steps = body.replace(options, '{ zeroconf: true, ...OPTIONS }').replace(stop, `await check(node);\n${stop}`);
+  const checks = readFileSync(join(ROOT, 'test/install/programs/checks.ts'), 'utf8');
+  return `${imports.replace('FunkNode, ', '')}\n${checks}\nexport async function example(): Promise<void> {${steps}}\n${end}\n`;
+}
+
+export function exampleScript(format: 'cjs' | 'esm', end?: string): string {
+  return transformSync(exampleSource(end), { loader: 'ts', format, target: 'node20' }).code;
+}
+
+/** Runs a command with an empty home. Its nodes have a cluster name of their own and stay on loopback. Rejects unless the exit code is 0. */
+export function run(
+  cwd: string,
+  [command = '', ...args]: readonly string[],
+  { node, checks = 'all' }: RunOptions = {},
+): Promise<string> {
+  const home = mkdtempSync(join(tmpdir(), 'funknode-home-'));
+  const ports = Object.fromEntries(ENDPOINTS.map((name) => [`${name}Endpoint`, '127.0.0.1:0']));
+  const own = { interface: '127.0.0.1', clusterName: `example-${randomUUID().slice(0, 8)}`, ...ports, ...node };
+  const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`;
+  const env = { ...OFFLINE, PATH, HOME: home, EXAMPLE_OPTIONS: JSON.stringify(own), EXAMPLE_CHECKS: checks };
+  return new Promise((resolve, reject) => {
+    execFile(command, args, { cwd, env, timeout: 300_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) => {
+      rmSync(home, { recursive: true, force: true });
+      if (error === null) resolve(stdout + stderr);
+      else
+        reject(new Error(`${command} ${args.join(' ')} ended with ${error.signal ?? error.code}:\n${stdout}${stderr}`));
+    });
+  });
+}
+
+/** Returns what the command printed. */
+export async function assertExampleRuns(
+  cwd: string,
+  command: readonly string[],
+  options?: RunOptions,
+): Promise<string> {
+  const output = await run(cwd, command, options);
+  assert.match(output, /cart-17 is served here, fencing token \d+/);
+  assert.match(output, /all checks passed/);
+  return output;
+}

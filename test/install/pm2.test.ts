@@ -1,0 +1,93 @@
+/** The installed package under pm2 in cluster mode, with `{ zeroconf: true }` and no signal handler, and as several programs. Everything runs in a network namespace. */
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { Namespaces, namespaceOf, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
+import { PATIENCE_MS } from '../e2e/node-process.ts';
+import { TickingWorkers } from '../e2e/ticking-workers.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { createPackedProject } from './packed-project.ts';
+import { isInRotation } from './rotation.ts';
+
+const PM2 = 'pm2@7.0.4';
+/** No update check at the first start or later, and no agent for pm2's monitoring service. */
+const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' };
+/** Most of a gap is the CPU time of starting workers, so the limit grows when there are more runnable processes than cores. */
+const GAP_MS_MAX = 10_000;
+
+if (isInRotation('pm2'))
+  describe('several processes of the installed package', { skip: skipWithoutNamespaces() }, () => {
+    let project = '';
+    before(() => {
+      project = mkdtempSync(join(tmpdir(), 'funknode-pm2-'));
+      createPackedProject(project, [PM2]);
+    });
+    after(() => rmSync(project, { recursive: true, force: true }));
+
+    it('keep their data when three funknode programs are killed and one is started', async () => {
+      using network = new Namespaces(1);
+      const inNamespace = ['netns', 'exec', namespaceOf(network.prefix, 1), process.execPath];
+      const options = { cwd: project, env: { ...process.env, XDG_STATE_HOME: join(project, 'programs') } };
+      const args = [...inNamespace, 'node_modules/.bin/funknode', '--zeroconf', '--interface', '127.0.0.1'];
+      const start = (): ChildProcess => spawn('ip', args, { ...options, stdio: 'ignore' });
+      const awaitOutput = async (expected: RegExp, ...words: readonly string[]): Promise<void> => {
+        const command = [...inNamespace, 'node_modules/.bin/funkctl', '--interface', '127.0.0.1', ...words];
+        for (const until = performance.now() + PATIENCE_MS; ; await sleep(500)) {
+          const output = await promisify(execFile)('ip', command, options).then(({ stdout }) => stdout, String);
+          if (expected.test(output)) return;
+          assert.ok(performance.now() < until, output);
+        }
+      };
+      const three = [start(), start(), start()];
+      await awaitOutput(/^Voters: +3\b/m, 'status');
+      await awaitOutput(/^Revision \d+$/m, 'kv', 'put', 'color', 'green');
+      for (const program of three) program.kill('SIGKILL');
+      await Promise.all(three.map((program) => once(program, 'exit')));
+      start();
+      await awaitOutput(/^green$/m, 'kv', 'get', 'color');
+      await awaitOutput(/^State: +Operational[\s\S]*^Voters: +1\b/m, 'status');
+    });
+
+    it('run each tick once under pm2, through a reload, scaling, a crash and a restart with one worker', async (t) => {
+      // Its disposal kills the processes in it by pid, pm2's daemon included.
+      using network = new Namespaces(1);
+      const application = new TickingWorkers(project);
+      const env = { ...process.env, ...application.env, ...OFFLINE, PM2_HOME: join(project, 'pm2') };
+      const node = async (...args: readonly string[]): Promise<string> => {
+        const command = ['netns', 'exec', namespaceOf(network.prefix, 1), process.execPath, ...args];
+        return (await promisify(execFile)('ip', command, { cwd: project, env, timeout: 120_000 })).stdout;
+      };
+      const pm2 = (...args: readonly string[]): Promise<string> => node('node_modules/pm2/bin/pm2', ...args);
+      const pids = async (): Promise<number[]> => (await pm2('pid', 'shop')).trim().split('\n').map(Number);
+      const step = async (workers: number, ...args: readonly string[]): Promise<void> => {
+        const since = Date.now();
+        await pm2(...args);
+        const running = await pids();
+        assert.equal(running.length, workers);
+        await application.settled(running);
+        const [gapMs, load] = [application.check(since), Math.max(1, (loadavg()[0] ?? 0) / availableParallelism())];
+        const result = `pm2 ${args.join(' ')}: at most ${gapMs} ms between ticks, at a load of ${load.toFixed(1)} per core`;
+        t.diagnostic(result);
+        assert.ok(gapMs <= GAP_MS_MAX * load, result);
+      };
+
+      await step(4, 'start', 'worker.mjs', '--name', 'shop', '-i', '4');
+      await step(4, 'reload', 'shop');
+      for (const workers of [2, 1, 4]) await step(workers, 'scale', 'shop', String(workers));
+      await step(4, 'sendSignal', 'SIGKILL', 'shop');
+      await pm2('delete', 'shop');
+      await step(1, 'start', 'worker.mjs', '--name', 'shop', '-i', '1');
+      await step(1, 'reload', 'shop');
+
+      await pm2('delete', 'shop');
+      const example = /```ts\n([^`]*new FunkNode[\s\S]*?)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1];
+      writeFileSync(join(project, 'readme.mjs'), example ?? assert.fail('the README has a library example'));
+      assert.match(await node('readme.mjs'), /^cart-17 is served here, fencing token \d+$/m);
+    });
+  });

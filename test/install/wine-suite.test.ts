@@ -1,0 +1,44 @@
+/** The build of the last commit and all of `npm test` with Node.js for Windows, under Wine. It is too slow for CI: run it with `npm run test:long -- wine-suite`. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { budget } from '../budget.ts';
+import { skipWithout } from '../peers/peer.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { skipWithoutWine, Wine } from './wine.ts';
+
+const TIMEOUT_MS = 120 * 60_000;
+const PRELOAD = '--import=./dist/test/install/programs/wine-preload.js';
+const LINKER = 'x86_64-w64-mingw32-ld';
+
+/** TypeScript and esbuild are Go programs, which need `ProcessPrng`. Wine 8 lacks that function, but has an older one with the same parameters. */
+function addProcessPrng(wine: Wine): void {
+  const definition = join(wine.driveC, 'bcryptprimitives.def');
+  writeFileSync(definition, 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n');
+  const library = join(wine.driveC, 'windows/system32/bcryptprimitives.dll');
+  execFileSync(LINKER, ['--shared', '--entry=0', '-o', library, definition]);
+}
+
+if (budget({ full: false, long: true }))
+  it('the build and `npm test` pass under Wine', { skip: skipWithoutWine() || skipWithout(LINKER) }, async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'funknode-wine-'));
+    let wine: Wine | undefined;
+    t.after(async () => {
+      await wine?.close();
+      rmSync(directory, { recursive: true, force: true });
+    });
+    wine = await Wine.create(directory);
+    addProcessPrng(wine);
+    // Wine has no network, so the Windows packages are installed from outside.
+    const checkout = join(directory, 'checkout');
+    execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
+    execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
+    await wine.run(['node', 'test/tools/build.mjs'], checkout);
+    const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js'], checkout);
+    assert.equal(await runner.exits(TIMEOUT_MS), 0, runner.output);
+    assert.match(runner.output, /^ℹ pass [1-9]/m);
+    for (const line of runner.output.match(/(?<=^ℹ ).*|(?<=^✔ ).* skipped .*/gm) ?? []) t.diagnostic(line);
+  });

@@ -1,0 +1,166 @@
+/** Stand-ins: nodes with default data directories in this process, where `halt` takes the place of a crash. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { connectManagement } from '../../src/client.ts';
+import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
+import { mayRunStandIns } from '../../src/config/stand-in-config.ts';
+import { askHandle, KvClient } from '../../src/handle/kv-client.ts';
+import { readCredentials } from '../../src/io/tls/credential-file.ts';
+import type { NodeView } from '../../src/model/node-view.ts';
+import type { Logger } from '../../src/model/ports/logger.ts';
+import { LocalNode } from '../../src/node/local-node.ts';
+import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { until } from '../peers/peer.ts';
+
+class Machine implements AsyncDisposable {
+  readonly clusterName: string = freshClusterName();
+  readonly #lines: string[] = [];
+  readonly #logged: EventEmitter = new EventEmitter();
+  readonly #dataRoot: string = mkdtempSync(join(tmpdir(), 'funknode-stand-ins-'));
+  readonly #nodes: LocalNode[] = [];
+
+  async start(options: NodeOptions = {}): Promise<LocalNode> {
+    const config = resolveNodeConfig({
+      clusterName: this.clusterName,
+      interface: '127.0.0.1',
+      zeroconf: true,
+      ...options,
+    });
+    const logger: Logger = {
+      log: (_level, event, { text }) => {
+        this.#lines.push(`${event}: ${String(text)}`);
+        this.#logged.emit('line');
+      },
+      child: () => logger,
+    };
+    const node = new LocalNode({ ...config, dataRoot: this.#dataRoot }, { logger, onEvent: () => undefined });
+    this.#nodes.push(node);
+    await node.start();
+    return node;
+  }
+
+  /** Three voters: `first`, and two that start with `options`. */
+  async addTwo(first: LocalNode, options: NodeOptions = {}): Promise<[LocalNode, LocalNode]> {
+    await hasVoters(first, 1);
+    const others: [LocalNode, LocalNode] = [await this.start(options), await this.start(options)];
+    for (const node of [first, ...others]) await hasVoters(node, 3);
+    return others;
+  }
+
+  async logs(pattern: RegExp): Promise<void> {
+    const signal = AbortSignal.timeout(PATIENCE_MS);
+    while (!this.#lines.some((line) => pattern.test(line)))
+      await once(this.#logged, 'line', { signal }).catch(() =>
+        assert.fail(`no ${pattern} in:\n${this.#lines.join('\n')}`),
+      );
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#nodes.map((node) => node.halt()));
+    rmSync(this.#dataRoot, { recursive: true, force: true });
+  }
+}
+
+function viewOf(node: LocalNode): NodeView {
+  return node.handle?.view() ?? assert.fail('the node runs');
+}
+
+function directoryOf(node: LocalNode): string {
+  return node.dataDir ?? assert.fail('the node has a directory');
+}
+
+function kvOf(node: LocalNode): KvClient {
+  return new KvClient(askHandle(() => node.handle ?? assert.fail('the node runs')));
+}
+
+function hasVoters(node: LocalNode, count: number): Promise<void> {
+  const check = (): string | true => {
+    const { state, configuration, waiting } = viewOf(node);
+    const isReached = configuration.voters.length === count && configuration.votersOutgoing.length === 0;
+    return (state === 'Operational' && isReached) || JSON.stringify({ state, configuration, waiting });
+  };
+  return until(`${count} voters`, check, PATIENCE_MS);
+}
+
+describe('stand-ins', () => {
+  it('bring back a write that the surviving voter never received', async () => {
+    await using machine = new Machine();
+    const stale = await machine.start({ nodeId: 'stale' });
+    const [second, third] = await machine.addTwo(stale);
+    await stale.halt();
+    await kvOf(second).put('order', 'paid', { timeoutMs: PATIENCE_MS });
+    await Promise.all([second.halt(), third.halt()]);
+    const alone = await machine.start({ nodeId: 'stale' });
+    await hasVoters(alone, 1);
+    assert.equal((await kvOf(alone).get('order', { timeoutMs: PATIENCE_MS }))?.text, 'paid');
+    const marks = [second, third].map((node) => join(directoryOf(node), 'BORROWED'));
+    await until('the directories are released', () => !marks.some(existsSync) || 'borrowed', PATIENCE_MS);
+  });
+
+  const returns: Readonly<Record<string, (gone: LocalNode) => NodeOptions>> = {
+    'its node id': (gone) => ({ nodeId: viewOf(gone).id }),
+    'its data directory': (gone) => ({ dataDir: directoryOf(gone) }),
+    'no option': () => ({}),
+  };
+  for (const [how, optionsOf] of Object.entries(returns))
+    it(`hand the directory back to a node that returns with ${how}`, async () => {
+      await using machine = new Machine();
+      const host = await machine.start();
+      const [gone, lost] = await machine.addTwo(host);
+      await Promise.all([gone.halt(), lost.halt()]);
+      // This leaves one directory to borrow.
+      rmSync(directoryOf(lost), { recursive: true });
+      await machine.logs(/temporarily runs voter/);
+      const back = await machine.start(optionsOf(gone));
+      assert.deepEqual([viewOf(back).id, viewOf(back).stamp], [viewOf(gone).id, viewOf(gone).stamp]);
+      await machine.logs(/another process needs/);
+      for (const node of [host, back]) await hasVoters(node, 3);
+    });
+
+  it('report a directory that cannot be opened, leave it as it is, and use the other one', async () => {
+    await using machine = new Machine();
+    const host = await machine.start();
+    const [damaged, intact] = await machine.addTwo(host);
+    await Promise.all([damaged.halt(), intact.halt()]);
+    rmSync(join(directoryOf(damaged), 'wal'), { recursive: true });
+    await machine.logs(/the stand-in for voter \w+ failed: .*contains neither a log nor a snapshot/);
+    await hasVoters(host, 1);
+    assert.deepEqual(readdirSync(join(directoryOf(damaged), 'quarantine')), []);
+  });
+
+  it('restore the quorum of a secured cluster with the certificates in the directories', async () => {
+    await using machine = new Machine();
+    const first = await machine.start({ secure: true });
+    await machine.logs(/^secured/);
+    const credentials = readCredentials().credentials.find(({ clusterName }) => clusterName === machine.clusterName);
+    assert.ok(credentials !== undefined);
+    const management = viewOf(first).endpoints.get('ep.clusterfunk.management') ?? assert.fail('no management');
+    using client = await connectManagement(management, {
+      credentials,
+      timeoutMs: PATIENCE_MS,
+      connectTimeoutMs: PATIENCE_MS,
+    });
+    const { token } = await client.createToken({ nodeRole: 'voter' });
+    const [second, third] = await machine.addTwo(first, { token });
+    await Promise.all([first.halt(), second.halt()]);
+    await hasVoters(third, 1);
+  });
+
+  it('are not run for a named directory, in memory, or in a cluster that may not shrink', () => {
+    const mayRun = (options: NodeOptions): boolean => mayRunStandIns(resolveNodeConfig(options));
+    assert.ok(mayRun({ zeroconf: true }));
+    const others: NodeOptions[] = [
+      { dataDir: 'data' },
+      { inMemory: true },
+      { role: 'non-voter' },
+      { minVoters: 3 },
+      { bootstrapExpect: 3 },
+      { autoJoin: false },
+    ];
+    assert.deepEqual(others.filter(mayRun), []);
+  });
+});

@@ -1,0 +1,19 @@
+/** Takes and releases a lock (`<path> <rounds>`), and fails if another process is inside the lock at the same time. Prints how often it got the lock. */
+import { mkdirSync, rmdirSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DirectoryLock } from '../../../../src/io/storage/directory-lock.ts';
+
+const [path = '', rounds = '0'] = process.argv.slice(2);
+let taken = 0;
+while (taken < Number(rounds)) {
+  const lock = await DirectoryLock.take(path);
+  if (lock !== undefined) {
+    mkdirSync(`${path}-inside`);
+    await sleep(2);
+    rmdirSync(`${path}-inside`);
+    lock.release();
+    taken += 1;
+  }
+  await sleep(Math.random() * 5);
+}
+console.log(taken);

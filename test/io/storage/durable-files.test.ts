@@ -1,0 +1,149 @@
+/** The small files of a node and of funkctl survive a power failure: each content and each name is synced. */
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { after, describe, it, mock } from 'node:test';
+import { makeFolder, prepareDirectory } from '../../../src/io/storage/data-directory.ts';
+import { placeLog } from '../../../src/io/storage/log-folder.ts';
+import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
+import { createAuthority, issueCertificate, newDomain, newKeyPair } from '../../../src/io/tls/authority.ts';
+import { writeCredential } from '../../../src/io/tls/credential-file.ts';
+import { IdentityFolder, type KeptIdentity } from '../../../src/io/tls/identity-folder.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
+import { keepRound } from '../../../src/node/secure-rounds.ts';
+import { skipOnWindows, skipUnderWine } from '../../tools/platform-needs.ts';
+
+const NOBODY = 65_534;
+const root = fs.mkdtempSync(join(tmpdir(), 'funknode-durable-'));
+after(() => fs.rmSync(root, { recursive: true, force: true }));
+
+function newIdentity(): KeptIdentity {
+  const [domain, now, { privateKey: key, publicKey }] = [newDomain(), Date.now(), newKeyPair()];
+  const authority = createAuthority(domain, now);
+  const identity = { kind: 'node', domain, role: 'voter', nodeId: 'n1' as NodeId } as const;
+  const certificate = issueCertificate(authority, { identity, publicKey, now });
+  return { identity, authority, material: { certificate, key, authorities: [authority.certificate], domain } };
+}
+
+/** Runs `work` while a function of `node:fs` is replaced. */
+function replacing<Name extends 'fsyncSync' | 'renameSync'>(name: Name, by: (typeof fs)[Name], work: () => void): void {
+  const replaced = mock.method(fs, name, by);
+  syncBuiltinESMExports();
+  try {
+    work();
+  } finally {
+    replaced.mock.restore();
+    syncBuiltinESMExports();
+  }
+}
+
+/** Every path below `directory`, with its inode and what a sync of it makes durable: a file's content, or a directory's entries. */
+function treeAt(directory: string): Map<string, { readonly inode: number; readonly state: string }> {
+  const tree = new Map<string, { inode: number; state: string }>();
+  const visit = (path: string): number => {
+    const stats = fs.lstatSync(path);
+    if (stats.isFile()) tree.set(path, { inode: stats.ino, state: fs.readFileSync(path, 'latin1') });
+    if (stats.isDirectory()) {
+      const entries = fs.readdirSync(path).map((name) => `${name}:${visit(join(path, name))}`);
+      tree.set(path, { inode: stats.ino, state: entries.join() });
+    }
+    return stats.ino;
+  };
+  visit(directory);
+  return tree;
+}
+
+/** The files and directories whose state after `work` is not the one at their last fsync. */
+function unsyncedAfter(directory: string, work: () => void): string[] {
+  const durable = new Map([...treeAt(directory).values()].map(({ inode, state }) => [inode, state]));
+  const sync = (fd: number): void => {
+    const synced = fs.fstatSync(fd).ino;
+    for (const { inode, state } of treeAt(directory).values()) if (inode === synced) durable.set(inode, state);
+  };
+  replacing('fsyncSync', sync, work);
+  return [...treeAt(directory)]
+    .filter(([, { inode, state }]) => state !== '' && durable.get(inode) !== state)
+    .map(([path]) => path);
+}
+
+describe('a power failure loses nothing of', () => {
+  const { material, authority } = newIdentity();
+  const credential = { ...material, clusterName: 'shop', user: 'ann', endpoints: [] };
+  const cases: Readonly<Record<string, (base: string) => void>> = {
+    'a new data directory and its parents': (base) => makeFolder(join(base, 'state/funknode/shop/1')),
+    'the directory of --wal-dir': (base) => placeLog(base, join(base, 'fast/logs')),
+    'a new tls/': (base) => new IdentityFolder(base).create({ material, authority }, [new Uint8Array(16)]),
+    'the stage of securing a running cluster': (base) => keepRound(join(base, 'data'), 'sent'),
+    'a credential': (base) => writeCredential(credential, join(base, 'config/funkctl/shop.json')),
+  };
+  for (const [name, work] of Object.entries(cases))
+    it(name, { skip: name.includes('--wal-dir') && skipUnderWine('junctions') }, () => {
+      const base = fs.mkdtempSync(join(root, 'case-'));
+      assert.deepEqual(
+        unsyncedAfter(base, () => work(base)),
+        [],
+      );
+    });
+
+  it('a change in tls/', () => {
+    const base = fs.mkdtempSync(join(root, 'case-'));
+    const folder = new IdentityFolder(base);
+    folder.create({ material, authority }, [], { isUnfinished: true });
+    const next = createAuthority(newDomain(), Date.now());
+    for (const change of [
+      () => folder.renew(newIdentity().material),
+      () => folder.keepNextAuthority(next),
+      () => folder.keepAuthority(next),
+      () => folder.finish(),
+      () => folder.create(newIdentity(), []),
+    ])
+      assert.deepEqual(unsyncedAfter(base, change), [], String(change));
+  });
+});
+
+describe('replacing tls/', () => {
+  it('leaves a complete identity when the process is killed before the last rename', () => {
+    const folder = new IdentityFolder(fs.mkdtempSync(join(root, 'case-')));
+    const [before, next] = [newIdentity(), newIdentity()];
+    folder.create(before, []);
+    const { renameSync } = fs;
+    const killed = (from: fs.PathLike, to: fs.PathLike): void => {
+      if (to === folder.path) throw new Error('killed');
+      renameSync(from, to);
+    };
+    replacing('renameSync', killed, () => assert.throws(() => folder.create(next, []), /killed/));
+    assert.deepEqual(folder.read()?.material, next.material);
+  });
+
+  it("keeps the operator's copy in tls.old", () => {
+    const folder = new IdentityFolder(fs.mkdtempSync(join(root, 'case-')));
+    folder.create(newIdentity(), []);
+    fs.renameSync(folder.path, `${folder.path}.old`);
+    assert.equal(folder.read(), undefined);
+    folder.create(newIdentity(), []);
+    assert.ok(fs.existsSync(`${folder.path}.old/authority.pem`));
+  });
+});
+
+it('a data directory works below a parent that may be entered but not read', {
+  skip: skipOnWindows('file modes'),
+}, () => {
+  const folder = join(root, 'closed/data');
+  const isRoot = process.geteuid?.() === 0;
+  fs.mkdirSync(folder, { recursive: true });
+  fs.chmodSync(root, 0o711);
+  fs.chmodSync(dirname(folder), isRoot ? 0o711 : 0o311);
+  // Permissions do not apply to root.
+  if (isRoot) fs.chownSync(folder, NOBODY, NOBODY);
+  if (isRoot) process.seteuid?.(NOBODY);
+  try {
+    assert.throws(() => fs.readdirSync(dirname(folder)), /EACCES/);
+    makeFolder(folder);
+    assert.equal(prepareDirectory(new SystemDisk(), folder, {}).isNew, true);
+  } finally {
+    if (isRoot) process.seteuid?.(0);
+    fs.chmodSync(dirname(folder), 0o700);
+  }
+});

@@ -1,0 +1,43 @@
+/** What a TLS server sees when the product's gRPC clients dial it by address or by name. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createSecureServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { describe, it } from 'node:test';
+import type { TLSSocket } from 'node:tls';
+import { credentials, type ServiceError, status } from '@grpc/grpc-js';
+import { EtcdMember } from '../../../src/io/transport/etcd-members.ts';
+import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
+import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
+
+/** Calls a server on `host` whose certificate is for owner.test and 127.0.0.1. Every call that arrives ends with NOT_FOUND. */
+async function callAt(host: string): Promise<{ readonly names: unknown[]; readonly error: ServiceError | null }> {
+  const names: unknown[] = [];
+  const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY });
+  server.on('secureConnection', (socket: TLSSocket & { servername: unknown }) => names.push(socket.servername));
+  server.on('stream', (stream) =>
+    stream.respond({ 'content-type': 'application/grpc', 'grpc-status': status.NOT_FOUND }, { endStream: true }),
+  );
+  await once(server.listen(0, host), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const member = new EtcdMember(`https://${host}:${port}`, credentials.createSsl(Buffer.from(AUTHORITY)));
+  const same = (bytes: Buffer): Buffer => bytes;
+  const error = await new Promise<ServiceError | null>((resolve) => {
+    member.brief.makeUnaryRequest('/a.B/C', same, same, Buffer.alloc(0), resolve);
+  });
+  member.close();
+  server.close();
+  return { names, error };
+}
+
+describe('a TLS connection to an etcd at an IP address', () => {
+  it('sends no server name', async () => {
+    const { names, error } = await callAt('127.0.0.1');
+    assert.deepEqual([names, error?.code], [[false], status.NOT_FOUND]);
+  });
+
+  it('rejects a certificate that is for another address', { skip: skipWithoutLoopback('127.0.0.2') }, async () => {
+    const { error } = await callAt('127.0.0.2');
+    assert.match(error?.details ?? '', /127\.0\.0\.2 is not in the cert's list/);
+  });
+});

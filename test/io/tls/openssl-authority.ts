@@ -1,0 +1,37 @@
+/** CAs and certificates as an operator's own PKI issues them, created by the `openssl` program. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { programPath } from '../../peers/peer.ts';
+
+export interface Issued {
+  readonly certFile: string;
+  readonly keyFile: string;
+}
+
+export interface IssueOptions {
+  /** Self-signed unless given. */
+  readonly by?: Issued;
+  readonly extensions?: readonly string[];
+  readonly subject?: string;
+  /** The argument of `-newkey`. Default: an elliptic curve. */
+  readonly key?: string;
+}
+
+export const OPENSSL: string = programPath('openssl') ?? 'openssl';
+export const CA: readonly string[] = ['basicConstraints=critical,CA:TRUE', 'keyUsage=critical,keyCertSign'];
+
+export function leafFor(usages: string): readonly string[] {
+  return ['basicConstraints=CA:FALSE', `extendedKeyUsage=${usages}`, 'subjectAltName=IP:127.0.0.1,DNS:localhost'];
+}
+
+/** Writes `NAME.crt` and `NAME.key` into `directory`. By default the certificate is a node's. */
+export function issue(directory: string, name: string, options: IssueOptions = {}): Issued {
+  const { by, extensions = leafFor('serverAuth,clientAuth'), subject = `/CN=${name}`, key } = options;
+  const issued = { certFile: join(directory, `${name}.crt`), keyFile: join(directory, `${name}.key`) };
+  const newKey = key === undefined ? ['ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1'] : [key];
+  const words = ['req', '-x509', '-config', '/dev/null', '-days', '30', '-nodes', '-subj', subject];
+  words.push('-newkey', ...newKey, '-keyout', issued.keyFile, '-out', issued.certFile);
+  if (by !== undefined) words.push('-CA', by.certFile, '-CAkey', by.keyFile);
+  execFileSync(OPENSSL, [...words, ...extensions.flatMap((one) => ['-addext', one])], { stdio: 'pipe' });
+  return issued;
+}

@@ -1,0 +1,74 @@
+/** Every option of the public API has JSDoc in the shipped declarations, which is what an editor shows. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { OPTION_KEYS, optionMeta } from '../src/config/option-table.ts';
+import { PROGRAM_OPTIONS } from '../src/config/program-options.ts';
+import { type PublicOption, readPublicOptions } from './tools/public-options.ts';
+
+const options: readonly PublicOption[] = readPublicOptions();
+
+function find(isWrong: (option: PublicOption) => boolean): string[] {
+  return options.filter(isWrong).map(({ file, owner, name }) => `${file}: ${owner}.${name}`);
+}
+
+describe('the options of the public API', () => {
+  it('are found in every entry point, including inherited and unnamed options types', () => {
+    const found = new Set(options.map(({ owner, name }) => `${owner}.${name}`));
+    const samples = [
+      ...['NodeOptions.probeInterval', 'FunkNodeHooks.onAcquire', 'QueryOptions.wantsAck', 'ConnectOptions.keepalive'],
+      ...['QueueOptions.maxAttempts', 'ShardRouterOptions.tls', 'RestoreOptions.peers', 'TestClusterOptions.size'],
+      'whenIdle(options).signal',
+    ];
+    assert.deepEqual(
+      samples.filter((sample) => !found.has(sample)),
+      [],
+    );
+  });
+
+  it('each have a comment that says more than the default', () => {
+    assert.deepEqual(
+      find(
+        ({ comment }) =>
+          comment
+            .replace(/Default\b.*/s, '')
+            .trim()
+            .split(/\s+/).length < 3,
+      ),
+      [],
+    );
+  });
+
+  it('state their default if they are optional', () => {
+    assert.deepEqual(
+      find(({ name, isOptional, comment }) => isOptional && name !== 'signal' && !/\bdefault\b/i.test(comment)),
+      [],
+    );
+  });
+
+  it('state their unit if they are a duration or a size', () => {
+    const units = [
+      [/Ms(?:Max)?$/, /milliseconds/],
+      [/Seconds$/, /seconds/],
+      [/Bytes|Size(?:Limit)?$/, /bytes/],
+    ] as const;
+    assert.deepEqual(
+      find(({ name, comment }) => units.some(([suffix, unit]) => suffix.test(name) && !unit.test(comment))),
+      [],
+    );
+  });
+
+  it("include every option of a node, with the option table's numeric and boolean defaults", () => {
+    const comments = new Map(
+      options.filter(({ owner }) => owner === 'NodeOptions').map(({ name, comment }) => [name, comment]),
+    );
+    const keys = OPTION_KEYS.filter((key) => !(key in PROGRAM_OPTIONS));
+    assert.deepEqual([...comments.keys()].sort(), [...keys, 'appCheckThreshold'].sort());
+    const listValues = (text = ''): string[] => text.match(/\d+|\btrue\b|\bfalse\b/g) ?? [];
+    const wrong = keys.filter((key) => {
+      const comment = comments.get(key) ?? '';
+      return !listValues(optionMeta(key).fallback).every((value) => listValues(comment).includes(value));
+    });
+    assert.deepEqual(wrong, []);
+  });
+});

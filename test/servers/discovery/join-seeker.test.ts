@@ -1,0 +1,75 @@
+/** When the names of `--join` are resolved, with a mocked timer and name service. */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { NodeId } from '../../../src/model/ids.ts';
+import type { NodeKind } from '../../../src/model/node-state.ts';
+import type { Logger } from '../../../src/model/ports/logger.ts';
+import { JoinSeeker } from '../../../src/servers/discovery/join-seeker.ts';
+import { resolveJoin } from '../../../src/servers/discovery/resolve-join.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+
+const QUIET: Logger = { log: () => undefined, child: () => QUIET };
+
+/** A node of this kind, another one like it, and their server, whose name resolves to `dns.address`. */
+async function joined(t: TestContext, kind: NodeKind) {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const handle = new FakeNodeHandle(fakeView({ id: 'w1' }));
+  const workers = ['w1', 'w2'].map((name) => fakeMember({ name, raft: '' }));
+  const server = fakeMember({ name: 'server' });
+  const setServer = (status: 'alive' | 'left'): void => {
+    const leader = status === 'alive' && kind !== 'non-member' ? ('server' as NodeId) : undefined;
+    const member = { ...server, status };
+    handle.change({ kind, leader, members: [...workers, member] });
+    handle.emit({ kind: status === 'alive' ? 'memberJoined' : 'memberLeft', member });
+  };
+  const dns = { address: '10.0.0.1', lookups: 0 };
+  const addresses = async (): Promise<string[]> => {
+    dns.lookups += 1;
+    return [dns.address];
+  };
+  const pass = async (seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      await nextTurn();
+      t.mock.timers.tick(1_000);
+    }
+    await nextTurn();
+  };
+  const seeker = new JoinSeeker(handle, ['server'], QUIET, (names) =>
+    resolveJoin(names, { addresses, services: async () => [] }),
+  );
+  seeker.start();
+  setServer('alive');
+  await pass(60);
+  return { handle, seeker, dns, setServer, pass };
+}
+
+describe('the names of --join', () => {
+  for (const kind of ['voter', 'non-voter', 'non-member'] as const)
+    it(`are resolved again while a ${kind} has lost its server, although it sees another node`, async (t) => {
+      const { handle, dns, setServer, pass } = await joined(t, kind);
+      assert.equal(dns.lookups, 1);
+      setServer('left');
+      await pass(600);
+      assert.ok(dns.lookups > 30 && dns.lookups < 50, `${dns.lookups} lookups in ten minutes`);
+      dns.address = '10.0.0.9';
+      await pass(15);
+      assert.match(JSON.stringify(handle.calls.at(-1)), /"gossip":\[\{"host":"10.0.0.9","port":7946\}\]/);
+      setServer('alive');
+      const { lookups } = dns;
+      await pass(60);
+      assert.equal(dns.lookups, lookups);
+    });
+
+  it('are not resolved for a loss that is over within a second, nor after a stop', async (t) => {
+    const { handle, seeker, dns, setServer, pass } = await joined(t, 'voter');
+    setServer('left');
+    setServer('alive');
+    await pass(5);
+    setServer('left');
+    await nextTurn();
+    seeker.stop();
+    await pass(60);
+    assert.deepEqual([dns.lookups, handle.listenerCount], [1, 0]);
+  });
+});

@@ -1,0 +1,41 @@
+/** The shard functions that the manual and the examples show give each key one shard, however its URL is spelled. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { compileFunction } from 'node:vm';
+import { transformSync } from 'esbuild';
+import { shardOfString } from '../../../src/routing.ts';
+import { readTracked } from '../../tools/source-tree.ts';
+
+const SHARDS = 10_000;
+const KEY = 'ann@x.com';
+const SPELLINGS = ['ann@x.com', 'ann%40x.com', '%61nn@x%2Ecom', 'ann@x.com/', 'ann@x.com?page=2'];
+
+/** Compiles each declaration of `name` that `pattern` finds in a tracked file. */
+function declarations<Fn>(path: string, name: string, pattern: RegExp): Fn[] {
+  return [...readTracked(path).text.matchAll(pattern)].map(([source]) => {
+    const { code } = transformSync(source, { loader: 'ts' });
+    return compileFunction(`${code}; return ${name};`, ['shardOfString'])(shardOfString) as Fn;
+  });
+}
+
+describe('documented shard keys', () => {
+  it('docs/routing.md hashes the decoded user id', () => {
+    type ShardOf = (request: { url: string }, count: number) => number;
+    const functions = declarations<ShardOf>('docs/routing.md', 'shardOf', /^const shardOf = [\s\S]*?shardCount\);$/gm);
+    assert.ok(functions.length > 0);
+    for (const shardOf of functions)
+      for (const spelling of SPELLINGS)
+        assert.equal(shardOf({ url: `http://n1/users/${spelling}` }, SHARDS), shardOfString(KEY, SHARDS), spelling);
+  });
+
+  for (const [path, name] of [
+    ['examples/routing.ts', 'nameOf'],
+    ['examples/clients.ts', 'keyOf'],
+  ] as const) {
+    it(`${path} decodes its key`, () => {
+      const pattern = new RegExp(`^function ${name}\\([\\s\\S]*?^}`, 'gm');
+      const [keyOf] = declarations<(url: string) => string>(path, name, pattern);
+      for (const spelling of SPELLINGS) assert.equal(keyOf?.(`/${spelling}`), KEY, spelling);
+    });
+  }
+});

@@ -1,0 +1,65 @@
+/**
+ * I-35: a graceful stop is never less safe than a crash. A leader reduces the number of voters only on an operator's request, to make it odd, or when a stop
+ * would cost the quorum; and never below a declared minimum, except on an operator's request.
+ */
+import { type MemberId, nodeIdOf } from '../../../src/model/ids.ts';
+import type { Checker } from '../checkers.ts';
+import type { FaultFamily } from '../options.ts';
+import type { SimulatedProcess } from '../process.ts';
+import type { Machine, Simulation } from '../simulation.ts';
+import { Violation } from '../violation.ts';
+
+/** The leader may take this long to notice that a node is back, and a request of a stopping node may be this old. */
+const NOTICED_MS = 4_000;
+/** Under these faults the leader can tell exactly which nodes run. */
+const VISIBLE_FAULTS: readonly FaultFamily[] = ['leave', 'kill', 'stepDown', 'drain', 'configure', 'churn'];
+
+export class KeptVotes implements Checker {
+  readonly #seen: WeakMap<SimulatedProcess, { readonly term: number; readonly voters: readonly MemberId[] }> =
+    new WeakMap();
+  readonly #stoppingAt: Map<Machine, number> = new Map();
+  readonly #awayAt: Map<Machine, number> = new Map();
+
+  afterTurn(simulation: Simulation, process: SimulatedProcess): void {
+    const raft = process.cluster.raftStatus;
+    for (const machine of simulation.machines) {
+      if (machine.hasLeft && machine.process !== undefined) this.#stoppingAt.set(machine, simulation.now);
+      if (machine.hasLeft || machine.process === undefined) this.#awayAt.set(machine, simulation.now);
+    }
+    if (raft?.role !== 'leader') return;
+    const { voters } = raft.configuration;
+    const before = this.#seen.get(process);
+    if (before?.voters === voters && before.term === raft.term) return;
+    this.#seen.set(process, { term: raft.term, voters });
+    if (before?.term !== raft.term || voters.length >= before.voters.length) return;
+    const removed = before.voters.filter((voter) => !voters.includes(voter));
+    if (removed.every((voter) => process.cluster.isRemoved(nodeIdOf(voter)))) return;
+    const problem = this.#findProblem(simulation, before.voters, removed);
+    if (problem !== undefined)
+      throw new Violation(
+        `I-35: ${process.name} takes the vote of ${removed.join()} of ${before.voters.length}: ${problem}`,
+      );
+  }
+
+  #findProblem(simulation: Simulation, before: readonly MemberId[], removed: readonly MemberId[]): string | undefined {
+    const { options, machines, now } = simulation;
+    const wasLately = (times: ReadonlyMap<Machine, number>, voter: MemberId): boolean => {
+      const machine = machines.find(({ nodeId }) => nodeId === nodeIdOf(voter));
+      return now - ((machine && times.get(machine)) ?? Number.NEGATIVE_INFINITY) <= NOTICED_MS;
+    };
+    const isStopping = (voter: MemberId): boolean => wasLately(this.#stoppingAt, voter);
+    // The only voter hands its vote over by way of two voters.
+    if (before.length === 2 && removed.every(isStopping)) return undefined;
+    if (before.length - removed.length < options.votersMin) return `${options.votersMin} are declared`;
+    if (before.length % 2 === 0) return undefined;
+    const isVisible =
+      options.faults.every((family) => VISIBLE_FAULTS.includes(family)) &&
+      options.network.loss + options.network.lateness === 0;
+    const running = before.filter((voter) => !wasLately(this.#awayAt, voter));
+    if (isVisible && running.length > before.length / 2) return `${running.length} of them keep running`;
+    const isReplaced = removed.every((voter) =>
+      before.some((other) => other !== voter && nodeIdOf(other) === nodeIdOf(voter)),
+    );
+    return !isVisible || isReplaced || before.some(isStopping) ? undefined : 'no voter is stopping';
+  }
+}

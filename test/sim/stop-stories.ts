@@ -1,0 +1,261 @@
+/** Graceful stops of voters in declared and undeclared clusters (raft.md 9.6, I-35). */
+import assert from 'node:assert/strict';
+import { nodeIdOf } from '../../src/model/ids.ts';
+import type { NodeView } from '../../src/model/node-view.ts';
+import { missing, missingVoters } from './health.ts';
+import type { SimulationOptions } from './options.ts';
+import { followerOf, form, leaderOf, leaveTogether, type Scenario, whole } from './scenarios.ts';
+import type { Machine, Simulation } from './simulation.ts';
+import { mustBecome } from './swarm.ts';
+
+/** Longer than every delay after which the autopilot changes voters. */
+const SETTLED_MS = 130_000;
+
+function story(name: string, options: Partial<SimulationOptions>, act: (simulation: Simulation) => void): Scenario {
+  return {
+    name,
+    options,
+    play: (simulation) => {
+      form(simulation);
+      const start = simulation.now;
+      act(simulation);
+      return simulation.now - start;
+    },
+  };
+}
+
+function leaderView(simulation: Simulation): NodeView {
+  return simulation.view(leaderOf(simulation)) as NodeView;
+}
+
+function voterNames(simulation: Simulation): string[] {
+  return leaderView(simulation).configuration.voters.map(nodeIdOf).sort();
+}
+
+function names(machines: readonly Machine[]): string[] {
+  return machines.map(({ nodeId }) => nodeId).sort();
+}
+
+function serves(simulation: Simulation, what: string): void {
+  // A node that has just lost its quorum looks healthy until its lease expires.
+  simulation.run(2_000);
+  mustBecome(simulation, what, () => missing(simulation, 'gossip may lag'), 10_000);
+}
+
+function collectShrinkWarnings(simulation: Simulation): string[] {
+  const warnings: string[] = [];
+  simulation.watchers.push((process, event) => {
+    const counts = event.kind === 'warning' ? /shrank from (\d) voters to (\d)/.exec(event.text) : null;
+    if (counts !== null) warnings.push(`${process.name}: ${counts[1]} to ${counts[2]}`);
+  });
+  return warnings;
+}
+
+function keepsVote(votersMin: number): Scenario {
+  return story(
+    `a stopped voter of 3 keeps its vote, with ${votersMin} declared`,
+    { voters: 3, votersMin },
+    (simulation) => {
+      const stopped = simulation.chance.pick(simulation.machines) as Machine;
+      leaveTogether(simulation, [stopped]);
+      simulation.run(5_000);
+      assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
+      simulation.crash(leaderOf(simulation), 'killed');
+      simulation.start(stopped);
+      serves(simulation, 'two of three');
+    },
+  );
+}
+
+function allStopAtOnce(voters: number, votersMin: number): Scenario {
+  return story(
+    `after ${voters} stop at once, any majority forms the cluster, with ${votersMin} declared`,
+    { voters, votersMin },
+    (simulation) => {
+      leaveTogether(simulation, simulation.machines);
+      for (const machine of simulation.chance.shuffled(simulation.machines).slice(voters >> 1))
+        simulation.start(machine);
+      serves(simulation, 'a majority');
+      assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all still vote');
+      const lagging = leaderView(simulation).features?.flatMap((feature) => feature.lagging);
+      assert.deepEqual(lagging, [], 'the voters that are down hold back no feature');
+    },
+  );
+}
+
+/** pm2 kills a process 1.6 s after its signal, and a real node also has to close its sockets and files. */
+const STOP_MS_MAX = 1_300;
+
+function allStopInTime(options: Pick<SimulationOptions, 'voters' | 'votersMin' | 'nonVoters'>): Scenario {
+  const { voters, votersMin, nonVoters } = options;
+  const name = `${voters} voters and ${nonVoters} non-voters that stop together each stop in time, with ${votersMin} declared`;
+  return story(name, options, (simulation) => {
+    const { chance, machines } = simulation;
+    simulation.run(1_000);
+    const spreadMs = chance.pick([0, 30, 150, 400, 800]) as number;
+    const durations: number[] = [];
+    for (const machine of machines) {
+      const at = simulation.now + spreadMs * (chance.pick([0, 0.1, 0.3, 0.5, 0.8, 1]) as number);
+      simulation.at(at, () => simulation.leave(machine, () => durations.push(simulation.now - at)));
+    }
+    mustBecome(simulation, 'the stops', () => (durations.length < machines.length ? 'some run' : undefined), 10_000);
+    assert.ok(
+      Math.max(...durations) <= STOP_MS_MAX,
+      `within ${spreadMs} ms, they took ${durations.map(Math.round)} ms`,
+    );
+  });
+}
+
+export const STOP_STORIES: readonly Scenario[] = [
+  keepsVote(0),
+  keepsVote(3),
+  allStopAtOnce(3, 0),
+  allStopAtOnce(3, 3),
+  allStopAtOnce(5, 3),
+  allStopInTime({ voters: 2, votersMin: 0, nonVoters: 0 }),
+  allStopInTime({ voters: 4, votersMin: 0, nonVoters: 0 }),
+  allStopInTime({ voters: 8, votersMin: 0, nonVoters: 0 }),
+  allStopInTime({ voters: 5, votersMin: 3, nonVoters: 0 }),
+  allStopInTime({ voters: 3, votersMin: 3, nonVoters: 3 }),
+  allStopInTime({ voters: 1, votersMin: 0, nonVoters: 3 }),
+  story('a stopping leader lets a stopping follower drain to a node that stays', { voters: 3 }, (simulation) => {
+    const stopping = [leaderOf(simulation), followerOf(simulation)];
+    const staying = simulation.machines.find((machine) => !stopping.includes(machine)) as Machine;
+    const owners: (readonly string[] | undefined)[] = [];
+    for (const machine of stopping)
+      simulation.leave(machine, () => owners.push(simulation.view(staying)?.shardMap?.owners.map(({ node }) => node)));
+    simulation.run(5_000);
+    assert.deepEqual(owners, [[staying.nodeId], [staying.nodeId]]);
+  }),
+  story(
+    'a declared cluster of 3 that is stopped one at a time restarts from any two',
+    { voters: 3, votersMin: 3 },
+    (simulation) => {
+      for (const machine of simulation.chance.shuffled(simulation.machines)) leaveTogether(simulation, [machine]);
+      for (const machine of simulation.chance.shuffled(simulation.machines).slice(1)) simulation.start(machine);
+      serves(simulation, 'two of three');
+      assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
+    },
+  ),
+  story('a declared cluster of 5 shrinks to 3 and no further', { voters: 5, votersMin: 3 }, (simulation) => {
+    const order = simulation.chance.shuffled(simulation.machines);
+    const counts = order.slice(0, 3).map((machine) => {
+      leaveTogether(simulation, [machine]);
+      serves(simulation, 'the rest');
+      return voterNames(simulation).length;
+    });
+    assert.deepEqual(counts, [5, 5, 3]);
+    leaveTogether(simulation, order.slice(3, 4));
+    simulation.run(5_000);
+    assert.equal(simulation.view(order[4] as Machine)?.configuration.voters.length, 3);
+  }),
+  story(
+    'an undeclared cluster of 5 shrinks only when a stop would cost the quorum, reports it, and grows back',
+    { voters: 5 },
+    (simulation) => {
+      const warnings = collectShrinkWarnings(simulation);
+      const order = simulation.chance.shuffled(simulation.machines);
+      const counts = order.slice(0, 4).map((machine) => {
+        leaveTogether(simulation, [machine]);
+        serves(simulation, 'the rest');
+        return [voterNames(simulation).length, leaderView(simulation).shrunkFrom];
+      });
+      assert.deepEqual(counts, [
+        [5, 0],
+        [5, 0],
+        [3, 5],
+        [1, 5],
+      ]);
+      const last = (order[4] as Machine).nodeId;
+      assert.deepEqual(
+        warnings.filter((line) => line.startsWith(last)),
+        [`${last}: 5 to 3`, `${last}: 5 to 1`],
+      );
+      for (const machine of order.slice(0, 4)) simulation.start(machine);
+      mustBecome(simulation, 'five voters', () => missingVoters(simulation), 60_000);
+      assert.equal(leaderView(simulation).shrunkFrom, 0);
+    },
+  ),
+  story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {
+    leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
+    serves(simulation, 'the last one');
+  }),
+  story('an undeclared cluster of 3 does not shrink because a voter is slow', { voters: 3 }, (simulation) => {
+    const stopping = followerOf(simulation);
+    const slow = simulation.machines.find((one) => one !== stopping && one !== leaderOf(simulation)) as Machine;
+    simulation.request(stopping, { kind: 'drain' });
+    simulation.run(2_000);
+    slow.process?.pause(1_200, 'stopped');
+    simulation.run(500);
+    leaveTogether(simulation, [stopping]);
+    serves(simulation, 'the other two');
+    assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
+  }),
+  story(
+    'a spare node takes over the vote of a stopping voter',
+    { voters: 4, votersWanted: 3, votersMin: 3 },
+    (simulation) => {
+      const voters = voterNames(simulation);
+      const stopped = simulation.chance.pick(
+        simulation.machines.filter(({ nodeId }) => voters.includes(nodeId)),
+      ) as Machine;
+      const isHandedOver = (): string | undefined => {
+        if (stopped.process === undefined) return 'it stopped with its vote';
+        const view = simulation.leader() && leaderView(simulation);
+        return view?.configuration.voters.includes(stopped.process.cluster.self) === false ? undefined : 'it votes';
+      };
+      simulation.leave(stopped);
+      mustBecome(simulation, 'the takeover', isHandedOver, 3_000);
+      assert.equal(
+        simulation.view(leaderOf(simulation))?.members.find(({ name }) => name === stopped.nodeId)?.status === 'left',
+        false,
+        'the takeover comes before the stop',
+      );
+      simulation.run(5_000);
+      assert.deepEqual(voterNames(simulation), names(simulation.running()));
+    },
+  ),
+  story(
+    'a node that starts later takes over the vote of a stopped voter',
+    { voters: 3, votersMin: 3 },
+    (simulation) => {
+      leaveTogether(simulation, [followerOf(simulation)]);
+      simulation.start(simulation.addMachine('voter'));
+      mustBecome(simulation, 'three running voters', () => missingVoters(simulation), 8_000);
+    },
+  ),
+  story(
+    'a declared cluster of 3 keeps two voters after an operator removes one',
+    { voters: 3, votersMin: 3 },
+    (simulation) => {
+      simulation.request(leaderOf(simulation), { kind: 'removeNode', node: followerOf(simulation).nodeId });
+      simulation.run(10_000);
+      assert.equal(voterNames(simulation).length, 2);
+      leaveTogether(simulation, [followerOf(simulation)]);
+      simulation.run(5_000);
+      for (const machine of simulation.running())
+        assert.equal(simulation.view(machine)?.configuration.voters.length, 2);
+    },
+  ),
+  story('the minimum that one node declares holds after that node is gone', { voters: 3 }, (simulation) => {
+    const declaring = followerOf(simulation);
+    const restartWith = (machine: Machine, votersMin: number): void => {
+      simulation.crash(machine, 'killed');
+      machine.votersMin = votersMin;
+      simulation.start(machine);
+      whole(simulation, 'its return', 10_000);
+      simulation.run(1_000);
+    };
+    restartWith(declaring, 3);
+    restartWith(declaring, 1);
+    leaveTogether(simulation, [declaring]);
+    simulation.run(SETTLED_MS);
+    assert.equal(leaderView(simulation).minVoters, 3);
+    const second = followerOf(simulation);
+    leaveTogether(simulation, [second]);
+    for (const machine of simulation.running()) assert.equal(simulation.view(machine)?.configuration.voters.length, 3);
+    for (const machine of [declaring, second]) simulation.start(machine);
+    for (const machine of simulation.machines) restartWith(machine, 1);
+    assert.equal(leaderView(simulation).minVoters, 1, 'all voters together lower it');
+  }),
+];

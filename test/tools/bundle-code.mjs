@@ -1,0 +1,211 @@
+/**
+ * Bundles the compiled modules into the CommonJS files of `dist/bundle`, which the library and the programs share. Each file, a part, exports a table of
+ * functions that load its modules on first use, and each module of `src/` that the library uses is in one part only. docs/decisions.md has the reasons.
+ */
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative, resolve, sep } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { brotliCompressSync, constants } from 'node:zlib';
+
+/** Entry points that need no node. They have a part of their own, so that an application's bundle of them is small. */
+const CLIENT_ENTRIES = ['src/client.js', 'src/recipes.js', 'src/routing.js'];
+const NODE_WORKER = 'src/node/node-worker.js';
+const WAL_WORKER = 'src/io/storage/wal-worker.js';
+
+const OPTIONS = {
+  bundle: true,
+  write: false,
+  platform: 'node',
+  format: 'cjs',
+  target: 'node20.9',
+  // Jest runs `import()` only with a flag.
+  supported: { 'dynamic-import': false },
+  minifyWhitespace: true,
+  minifySyntax: true,
+  lineLimit: 200,
+  legalComments: 'none',
+  logLevel: 'warning',
+};
+
+/** The library and the node keep their function names, for stack traces. Copies and other people's packages do not. */
+const SHORT_NAMES = { minifyIdentifiers: true };
+
+/**
+ * Modules are named by their paths below `dist/`; `entries` are the library's. Returns the text of each file by its name, and for each entry its part and
+ * the names that it exports.
+ */
+export async function bundleCode(esbuild, root, entries) {
+  const dist = join(root, 'dist');
+  const { PACKAGE_PARTS } = await import(pathToFileURL(join(dist, 'cmd/bundle.js')).href);
+  const { partOf, shared } = await assignParts(esbuild, dist, entries);
+  const exported = await readExports(esbuild, dist, shared);
+  const publicNames = new Set(entries.flatMap((name) => exported.get(name)));
+  const replacements = replacementModules(root);
+  const bundle = async (contents, { from = [], ...options } = {}) => {
+    const plugin = { name: 'modules', setup: (build) => loadModules(build, dist, substitute, publicNames) };
+    const substitute = (name) =>
+      from.includes(partOf(name)) ? reexport(name, partOf(name), exported.get(name)) : replacements[name];
+    const input = { stdin: { contents, resolveDir: dist }, absWorkingDir: dist, plugins: [plugin] };
+    const { outputFiles } = await esbuild.build({ ...OPTIONS, ...input, ...options });
+    return outputFiles[0].text;
+  };
+  const library = (part, from) =>
+    bundle(moduleTable(shared.filter((name) => partOf(name) === part)), { from, packages: 'external' });
+  const external = (...parts) => parts.flatMap((part) => PACKAGE_PARTS[part]);
+  const alone = (name, options) => bundle('', { stdin: undefined, entryPoints: [name], ...options });
+  const walWorker = alone(WAL_WORKER);
+  const packedWalWorker = walWorker.then((code) => packedWorker('wal', code));
+  const pending = {
+    client: library('client', []),
+    node: library('node', ['client']),
+    funknode: bundle(moduleTable(['cmd/funknode/main.js']), {
+      from: ['client', 'node'],
+      external: external(...Object.keys(PACKAGE_PARTS)),
+    }),
+    // It has its own copy of the few modules that it needs, and so starts without the library.
+    funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: external('grpc'), ...SHORT_NAMES }),
+    runtime: alone('src/io/runtime.js', { target: 'node12' }),
+    'node-worker': `require('./node.cjs')['${NODE_WORKER}']();\n`,
+    'wal-worker': walWorker,
+    'wal-worker-packed': packedWalWorker,
+    'node-worker-packed': Promise.all([alone(NODE_WORKER, SHORT_NAMES), packedWalWorker]).then(([code, wal]) =>
+      packedWorker('node', withPackedWalWorker(code, wal)),
+    ),
+  };
+  for (const [part, packages] of Object.entries(PACKAGE_PARTS))
+    pending[part] = bundle(table(packages, ''), SHORT_NAMES);
+  const files = await Promise.all(
+    Object.entries(pending).map(async ([name, code]) => [`${name}.cjs`, withDigest(name, await code)]),
+  );
+  return {
+    files: Object.fromEntries(files),
+    entries: entries.map((name) => ({ name, part: partOf(name), exports: exported.get(name) })),
+  };
+}
+
+function nameOf(dist, path) {
+  return relative(dist, path).replaceAll(sep, '/');
+}
+
+/** `shared` lists the modules that are used from outside their part. */
+async function assignParts(esbuild, dist, entries) {
+  const roots = [...entries, NODE_WORKER];
+  const contents = moduleTable([...roots, 'cmd/funknode/main.js']);
+  const plugins = [{ name: 'modules', setup: (build) => loadModules(build, dist, () => undefined) }];
+  const input = { stdin: { contents, resolveDir: dist }, absWorkingDir: dist, plugins, logLevel: 'error' };
+  const { metafile } = await esbuild.build({ ...OPTIONS, ...input, packages: 'external', metafile: true });
+  const importsOf = (name) => metafile.inputs[name].imports.filter((one) => !one.external).map(({ path }) => path);
+  const reachable = (starts) => {
+    const found = new Set(starts);
+    for (const name of found) for (const next of importsOf(name)) found.add(next);
+    return found;
+  };
+  const [client, node] = [reachable(CLIENT_ENTRIES), reachable(roots)];
+  const partOf = (name) => (client.has(name) ? 'client' : node.has(name) ? 'node' : undefined);
+  const crossing = Object.keys(metafile.inputs).flatMap((name) =>
+    importsOf(name).filter((next) => partOf(next) !== undefined && partOf(next) !== partOf(name)),
+  );
+  return { partOf, shared: [...new Set(crossing)].sort() };
+}
+
+async function readExports(esbuild, dist, entryPoints) {
+  const options = { absWorkingDir: dist, outdir: 'unwritten', write: false, metafile: true, format: 'esm' };
+  const { metafile } = await esbuild.build({ ...options, entryPoints });
+  return new Map(Object.values(metafile.outputs).map(({ entryPoint, exports }) => [entryPoint, exports]));
+}
+
+function table(names, prefix) {
+  return names.map((name) => `exports['${name}'] = () => require('${prefix}${name}');`).join('\n');
+}
+
+function moduleTable(names) {
+  return table(names, './');
+}
+
+/** Copying the exports is safe, because no module exports a variable. */
+function reexport(name, part, exports) {
+  return `export const { ${exports.join(', ')} } = require('./${part}.cjs')['${name}']();`;
+}
+
+/** These modules look for files of the checkout. In an application's bundle there are none, so the package has their contents in its code. */
+function replacementModules(root) {
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const folder = join(root, 'dist/src/console/page');
+  const page = readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'base64')]);
+  return {
+    'src/io/package-version.js': `export const packageVersion = () => ${JSON.stringify(version)};`,
+    'src/servers/console/built-page.js': `
+      const FILES = ${JSON.stringify(Object.fromEntries(page))};
+      export const readBuiltPage = async (name) => Buffer.from(FILES[name], 'base64');`,
+    'src/io/worker-source.js': `
+      import { existsSync } from 'node:fs';
+      import { isAbsolute } from 'node:path';
+      export function workerSource(name) {
+        // Bundlers give a module no file name, or the name of the application's bundle.
+        const own = /^(.*[\\\\/]bundle[\\\\/])(?:node|funknode)\\.cjs$/.exec(module.filename ?? '');
+        const file = own && own[1] + name + '-worker.cjs';
+        if (file && isAbsolute(file) && existsSync(file)) return { file };
+        return { code: name === 'node' ? require('./node-worker-packed.cjs') : require('./wal-worker-packed.cjs') };
+      }`,
+  };
+}
+
+function loadModules(build, dist, substitute, publicNames = new Set()) {
+  build.onResolve({ filter: /^\.\/[a-z-]+\.cjs$/ }, ({ path, importer }) =>
+    importer.startsWith(dist + sep) ? { path, external: true } : undefined,
+  );
+  build.onLoad({ filter: /[\\/]dist[\\/](?:src|cmd)[\\/].*\.js$/ }, ({ path }) => {
+    const name = nameOf(dist, resolve(path));
+    if (name.startsWith('..')) return undefined;
+    return { contents: substitute(name) ?? adapt(name, readFileSync(path, 'utf8'), publicNames) };
+  });
+}
+
+const LOCATES_FILES = ['src/io/package-version.js', 'src/io/worker-source.js', 'src/servers/console/built-page.js'];
+
+function adapt(name, compiled, publicNames) {
+  const text = compiled
+    .replace(/^#!.*/, '')
+    .replace(/^\/\/# sourceMappingURL.*/m, '')
+    .replace("import { createRequire } from 'node:module';", '')
+    .replaceAll('createRequire(import.meta.url)(', 'require(');
+  if (text.includes('import.meta') && !LOCATES_FILES.includes(name))
+    throw new Error(`${name} uses import.meta, which has no meaning in a bundle`);
+  if (/^cmd\/\w+\/main\.js$/.test(name)) return withoutTopLevelAwait(text);
+  // Bundlers rename classes. Errors are named after theirs and cross threads by that name, and users see the names of public classes.
+  return text.replace(/^(?:export )?class (\w+)(?: extends [\w.]+)? \{/gm, (head, own) =>
+    own.endsWith('Error') || publicNames.has(own)
+      ? `${head} static { Object.defineProperty(this, 'name', { value: '${own}' }); }`
+      : head,
+  );
+}
+
+/** A program ends in a statement that awaits its main function, which CommonJS does not allow. */
+function withoutTopLevelAwait(code) {
+  const at = /^(?:process\.exitCode = )?await main\(/m.exec(code)?.index;
+  if (at === undefined) throw new Error('a program that does not end in `await main(...)`');
+  return `${code.slice(0, at)}void (async () => {\n${code.slice(at)}\n})();\n`;
+}
+
+/** A module that exports the script of a worker thread as a string, which no bundler changes. The script decompresses `code` and runs it. */
+function packedWorker(name, code) {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 6, [constants.BROTLI_PARAM_LGWIN]: 22 };
+  const packed = brotliCompressSync(`(function (require, module) {${code}\n})`, { params }).toString('base64');
+  const text = `require('node:zlib').brotliDecompressSync(Buffer.from('${packed}', 'base64')).toString()`;
+  const script = `require('node:vm').runInThisContext(${text}, { filename: 'funknode-${name}-worker.cjs' })(require, {});`;
+  const comment = `// ${name}-worker.cjs with all that it imports, compressed with Brotli. It runs only in an application's bundle.`;
+  return `${comment}\nmodule.exports = ${JSON.stringify(script)};\n`;
+}
+
+/** The node's thread starts the thread of the disk log. */
+function withPackedWalWorker(code, packedWalWorker) {
+  const own = `(path) => path === './wal-worker-packed.cjs' ? wal.exports : require(path)`;
+  return `const wal = {}; ((module) => {${packedWalWorker}})(wal); ((require) => {${code}\n})(${own});`;
+}
+
+/** `cmd/bundle.ts` reads the digest in the first line. */
+function withDigest(name, code) {
+  if (/[^\x00-\x7f]/.test(code)) throw new Error(`${name}.cjs: V8 would keep two bytes for each character`);
+  return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';${code}`;
+}

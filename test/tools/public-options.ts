@@ -1,0 +1,138 @@
+/** Finds the options of the public API in the shipped declaration files, with the compiler's own view of their JSDoc. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, posix } from 'node:path';
+import {
+  API,
+  type Checker,
+  ObjectFlags,
+  SignatureKind,
+  type Symbol as TypeSymbol,
+  SymbolFlags,
+  type Type,
+} from 'typescript/unstable/sync';
+import { ROOT } from './source-tree.ts';
+
+export interface PublicOption {
+  /** The source file that declares it; undefined if a mapped type creates it without a declaration. */
+  readonly file: string | undefined;
+  /** The type, or the path of parameters and properties that leads to it. */
+  readonly owner: string;
+  readonly name: string;
+  readonly isOptional: boolean;
+  readonly comment: string;
+}
+
+const OPTIONS_TYPE = /(?:Options|Hooks|Question)$/;
+const OTHER_OPTIONS_TYPES: readonly string[] = [
+  ...['ClusterCredentials', 'MethodRoute', 'PermitRequest', 'ResolveContext', 'RoleChange', 'ShardNumbering'],
+  ...['ShardRequest', 'ShardSettingsChange', 'ShardWhatIf', 'StoreAddress', 'UserChange'],
+];
+/** Parameters whose type has no name. The compiler calls a destructured one `__0`. */
+const OPTIONS_PARAMETER = /^(?:options|own|permit|query|__\d+)$/;
+
+/** The properties of every options type in the signatures of the entry points, and of the classes and interfaces that those lead to. */
+export function readPublicOptions(): PublicOption[] {
+  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { exports: object };
+  const files = Object.keys(exports)
+    .filter((path) => !path.endsWith('.json'))
+    .map((path) => join(ROOT, 'dist/lib/src', `${path === '.' ? 'index' : path}.d.cts`));
+  const directory = mkdtempSync(join(tmpdir(), 'funknode-options-'));
+  const config = join(directory, 'tsconfig.json');
+  const compilerOptions = {
+    strict: true,
+    module: 'nodenext',
+    types: ['node'],
+    typeRoots: [join(ROOT, 'node_modules/@types')],
+  };
+  writeFileSync(config, JSON.stringify({ compilerOptions, files }));
+  const api = new API({ cwd: ROOT });
+  try {
+    const [project] = api.updateSnapshot({ openProject: config }).getProjects();
+    if (project === undefined) throw new Error('the compiler did not open the declarations');
+    const { checker, program } = project;
+    const search = new OptionSearch(checker);
+    for (const file of files) {
+      const source = program.getSourceFile(file);
+      const module = source && checker.getSymbolAtLocation(source);
+      if (module === undefined) throw new Error(`${file} is missing: run npm run build`);
+      for (const symbol of checker.getExportsOfModule(module)) search.visitExport(symbol);
+    }
+    return search.options;
+  } finally {
+    api.close();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+class OptionSearch {
+  readonly options: PublicOption[] = [];
+  readonly #checker: Checker;
+  readonly #visited: Set<string> = new Set();
+
+  constructor(checker: Checker) {
+    this.#checker = checker;
+  }
+
+  visitExport(exported: TypeSymbol): void {
+    const checker = this.#checker;
+    const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+    if (symbol.flags & SymbolFlags.Value) this.#visit(checker.getTypeOfSymbol(symbol), symbol.name, false);
+    if (symbol.flags & SymbolFlags.Type) this.#visit(checker.getDeclaredTypeOfSymbol(symbol), symbol.name, false);
+  }
+
+  /** `isPassed`: users pass values of this type as options. */
+  #visit(type: Type | undefined, path: string, isPassed: boolean): void {
+    if (type === undefined) return;
+    const checker = this.#checker;
+    const name = type.getAliasSymbol()?.name ?? type.getSymbol()?.name ?? '__type';
+    const isAnonymous = ['__type', 'Omit', 'Pick', 'Partial'].includes(name);
+    const owner = isAnonymous ? path : name;
+    const isOptions = (isPassed && isAnonymous) || OPTIONS_TYPE.test(name) || OTHER_OPTIONS_TYPES.includes(name);
+    if (this.#visited.has(`${type.id} ${isOptions}`)) return;
+    this.#visited.add(`${type.id} ${isOptions}`);
+    if (type.isUnionType() || type.isIntersectionType())
+      for (const part of type.getTypes() ?? []) this.#visit(part, owner, isOptions || isPassed);
+    if (!type.isObjectType()) return;
+    if (type.isTypeReference()) for (const part of checker.getTypeArguments(type)) this.#visit(part, path, false);
+    const isOwn = type.getSymbol()?.declarations.some((one) => sourceOf(one.path) !== undefined) === true;
+    if (!isOwn && !(type.objectFlags & ObjectFlags.Mapped)) return;
+    this.#visitSignatures(type, owner);
+    const isClass = Boolean((type.getSymbol()?.flags ?? 0) & SymbolFlags.Class);
+    for (const property of checker.getPropertiesOfType(type))
+      this.#visitProperty(property, owner, isOptions && !isClass);
+  }
+
+  #visitSignatures(type: Type, owner: string): void {
+    const checker = this.#checker;
+    for (const kind of [SignatureKind.Call, SignatureKind.Construct]) {
+      for (const signature of checker.getSignaturesOfType(type, kind)) {
+        for (const parameter of signature.getParameters())
+          this.#visit(
+            checker.getTypeOfSymbol(parameter),
+            `${owner}(${parameter.name})`,
+            OPTIONS_PARAMETER.test(parameter.name),
+          );
+        this.#visit(checker.getReturnTypeOfSignature(signature), `${owner}()`, false);
+      }
+    }
+  }
+
+  #visitProperty(property: TypeSymbol, owner: string, isOption: boolean): void {
+    const { name, flags, declarations } = property;
+    const file = declarations[0] && sourceOf(declarations[0].path);
+    if (declarations.length > 0 && file === undefined) return;
+    const isNew = !this.options.some((one) => one.file === file && one.name === name && one.owner === owner);
+    if (isOption && isNew) {
+      const comment = property.getDocumentationComment(this.#checker);
+      this.options.push({ file, owner, name, isOptional: Boolean(flags & SymbolFlags.Optional), comment });
+    }
+    this.#visit(this.#checker.getTypeOfSymbol(property), `${owner}.${name}`, false);
+  }
+}
+
+/** Undefined for generated declarations and those of other packages. */
+function sourceOf(path: string): string | undefined {
+  const module = /\/dist\/lib\/(src\/(?!gen\/).*)\.d\.cts$/.exec(posix.normalize(path))?.[1];
+  return module && `${module}.ts`;
+}
