@@ -1,4 +1,4 @@
-/** The version in package.json, which is above both `src/` and `dist/`. The package has a generated module in its place: see `test/tools/bundle-code.mjs`. */
+/** The version in package.json, which is above both `src/` and `dist/`. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
 import { readFileSync } from 'node:fs';
 
 const PLACES = ['../../package.json', '../../../package.json'];

@@ -1,4 +1,4 @@
-/** Locates the code of the worker threads in a checkout. The package has a generated module in its place: see `test/tools/bundle-code.mjs`. */
+/** Locates the code of the worker threads in a checkout. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 

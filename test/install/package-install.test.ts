@@ -149,7 +149,7 @@ describe('installing the package', () => {
 /** Without the console and the bundles, which need the whole project. */
 function copyBuild(checkout: string): void {
   const tools = join(checkout, 'test', 'tools');
-  cpSync(join(ROOT, 'test/tools/build.mjs'), join(tools, 'build.mjs'));
+  cpSync(join(ROOT, 'scripts/build.mjs'), join(tools, 'build.mjs'));
   writeFileSync(join(tools, 'build-page.mjs'), 'export const buildPage = () => false;\n');
   writeFileSync(join(tools, 'build-package.mjs'), 'export const buildPackage = () => false;\n');
 }
@@ -168,7 +168,7 @@ describe('building a checkout', () => {
     // It answers: so it has the lock.
     other.stdin.write('building');
     await once(other.stdout, 'data');
-    const build = spawn(process.execPath, ['test/tools/build.mjs'], { cwd: checkout, stdio: 'inherit' });
+    const build = spawn(process.execPath, ['scripts/build.mjs'], { cwd: checkout, stdio: 'inherit' });
     await new Promise((resolve) => setTimeout(resolve, 2_000));
     assert.deepEqual(readdirSync(join(checkout, 'dist', 'src')), ['gone.js'], 'nothing is written beside the other');
     other.stdin.end();
@@ -181,7 +181,7 @@ describe('building a checkout', () => {
   it('leaves a checkout without development packages as it is, where npm asks for it by itself', () => {
     const checkout = join(folder, 'production');
     copyBuild(checkout);
-    run(checkout, process.execPath, ['test/tools/build.mjs', '--if-possible']);
-    assert.throws(() => run(checkout, process.execPath, ['test/tools/build.mjs']), /run npm ci/);
+    run(checkout, process.execPath, ['scripts/build.mjs', '--if-possible']);
+    assert.throws(() => run(checkout, process.execPath, ['scripts/build.mjs']), /run npm ci/);
   });
 });

@@ -36,7 +36,7 @@ if (budget({ full: false, long: true }))
     const checkout = join(directory, 'checkout');
     execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
     execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
-    await wine.run(['node', 'test/tools/build.mjs'], checkout);
+    await wine.run(['node', 'scripts/build.mjs'], checkout);
     const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js'], checkout);
     assert.equal(await runner.exits(TIMEOUT_MS), 0, runner.output);
     assert.match(runner.output, /^ℹ pass [1-9]/m);

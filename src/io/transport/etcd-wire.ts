@@ -22,7 +22,7 @@ import type { WatchResponse__Output } from '../../gen/etcdserverpb/WatchResponse
 import type { KeyValue__Output } from '../../gen/mvccpb/KeyValue.ts';
 import { ETCD_DEFINITIONS } from '../../gen/etcd-definitions.ts';
 
-/** The same as in test/tools/generate-types.mjs. */
+/** The same as in scripts/generate-types.mjs. */
 const LOADING = { longs: Number, enums: String, defaults: true, oneofs: true } as const;
 
 /** The parts of a loaded protobuf definition that a call needs. */

@@ -1,4 +1,4 @@
-/** Reads the console's files in a checkout. The package has a generated module in its place: see `test/tools/bundle-code.mjs`. */
+/** Reads the console's files in a checkout. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
 import { readFile } from 'node:fs/promises';
 
 /** `name` is a file name such as `page.js.gz`. */

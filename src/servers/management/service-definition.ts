@@ -6,7 +6,7 @@ import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
 
-/** The generated types assume them: see `test/tools/generate-types.mjs`. */
+/** The generated types assume them: see `scripts/generate-types.mjs`. */
 const READING: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);

@@ -84,7 +84,7 @@ describe('src/gen', () => {
   it('is what the generator writes today', () => {
     const scratch = mkdtempSync(join(tmpdir(), 'funk-gen-'));
     try {
-      execFileSync(process.execPath, [join(ROOT, 'test/tools/generate-types.mjs'), scratch], { stdio: 'pipe' });
+      execFileSync(process.execPath, [join(ROOT, 'scripts/generate-types.mjs'), scratch], { stdio: 'pipe' });
       const committed = join(ROOT, 'src/gen');
       assert.deepEqual(filesBelow(committed, '.ts'), filesBelow(scratch, '.ts'));
       for (const file of filesBelow(scratch, '.ts')) {

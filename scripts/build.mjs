@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { buildPackage } from './build-package.mjs';
 import { buildPage } from './build-page.mjs';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 /** Its time is that at which the last successful build began. */
 const marker = join(dist, '.built');

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { writeDefinitions } from './generate-definitions.mjs';
 import { writeEtcdMessages } from './generate-etcd-messages.mjs';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(new URL('..', import.meta.url));
 const generator = join(root, 'node_modules/@grpc/proto-loader/build/bin/proto-loader-gen-types.js');
 const outDir = resolve(process.argv[2] ?? join(root, 'src/gen'));
 

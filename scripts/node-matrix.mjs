@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
+const root = fileURLToPath(new URL('..', import.meta.url));
 const words = process.argv.slice(2);
 const isVersion = (word) => /^\d+$/.test(word);
 const isPath = (word) => word.includes('/') && statSync(word, { throwIfNoEntry: false })?.isFile() === true;
