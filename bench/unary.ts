@@ -1,5 +1,5 @@
 /**
- * Unary calls a second of our gRPC server (`src/servers/grpc`) beside one on `node:http2`, in turns: requests of 280 bytes, replies of 30, no work between. `1` is one connection,
+ * Unary calls a second of our gRPC server (`src/io/grpc`) beside one on `node:http2`, in turns: requests of 280 bytes, replies of 30, no work between. `1` is one connection,
  * `many` one for each client. `node dist/bench/unary.js --seconds 1 --rounds 3`
  */
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /** Output of both programs. Every line is escaped here, so text from other machines cannot control the terminal or forge a line. */
-import { printable, printableJson } from '../src/model/printed-text.ts';
+import { printable, printableJson } from '../src/model/text/printed-text.ts';
 
 /** Prints one line of a result to stdout. */
 export function printLine(text: string): void {

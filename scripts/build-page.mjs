@@ -10,7 +10,7 @@ export async function buildPage(root) {
     console.error('the console is not built: esbuild is not installed (npm ci)');
     return false;
   }
-  const [source, target] = ['src', 'dist/src'].map((folder) => join(root, folder, 'console', 'page'));
+  const [source, target] = ['src', 'dist/src'].map((folder) => join(root, folder, 'servers', 'console', 'page'));
   const { outputFiles } = await esbuild.build({
     absWorkingDir: root,
     entryPoints: { page: join(source, 'main.tsx'), style: join(source, 'style.css') },

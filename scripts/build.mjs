@@ -14,7 +14,17 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 /** Its time is that at which the last successful build began. */
 const marker = join(dist, '.built');
-const SOURCES = ['src', 'cmd', 'test', 'examples', 'bench', 'tsconfig.json', 'package.json', 'package-lock.json'];
+const SOURCES = [
+  'src',
+  'cmd',
+  'test',
+  'examples',
+  'bench',
+  'scripts',
+  'tsconfig.json',
+  'package.json',
+  'package-lock.json',
+];
 
 /** Nothing was written, added or deleted since the last build: a folder has the time of its last added or deleted entry. */
 function isBuilt() {
@@ -59,7 +69,7 @@ async function build(tsc) {
   process.exitCode = compile(tsc, '.');
   if (process.exitCode !== 0) return;
   removeOrphans();
-  if (await buildPage(root)) process.exitCode = compile(tsc, 'src/console/page');
+  if (await buildPage(root)) process.exitCode = compile(tsc, 'src/servers/console/page');
   if (process.exitCode !== 0) return;
   await buildPackage(root);
   writeFileSync(marker, '');

@@ -131,7 +131,7 @@ function reexport(name, part, exports) {
 /** These modules look for files of the checkout. In an application's bundle there are none, so the package has their contents in its code. */
 function replacementModules(root) {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const folder = join(root, 'dist/src/console/page');
+  const folder = join(root, 'dist/src/servers/console/page');
   const page = readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'base64')]);
   return {
     'src/io/package-version.js': `export const packageVersion = () => ${JSON.stringify(version)};`,

@@ -24,7 +24,7 @@ function protoFiles(folder, prefix = '') {
 const files = protoFiles(join(root, 'proto')).sort();
 rmSync(outDir, { recursive: true, force: true });
 mkdirSync(outDir, { recursive: true });
-// The options are those of run-time loading (src/servers/management/service-definition.ts): what is typed is what arrives.
+// The options are those of run-time loading (src/api/management/service-definition.ts): what is typed is what arrives.
 const done = spawnSync(
   process.execPath,
   [

@@ -7,8 +7,8 @@ export {
   openClusterReader,
   ReaderClosedError,
   type ReaderOptions,
-} from './node/cluster-reader.ts';
-export type { EndpointFollowOptions, FollowOptions } from './servers/events/watch-iterator.ts';
+} from './client/cluster-reader.ts';
+export type { EndpointFollowOptions, FollowOptions } from './api/watch-iterator.ts';
 export { connectManagement, MANAGEMENT_PORT, type ManagementClient } from './client/client.ts';
 export type {
   ClusterCredentials,
@@ -32,8 +32,8 @@ export type {
   KvKeys,
   KvMutationInput,
   KvOperationInput,
-} from './handle/kv-arguments.ts';
-export type { KvOperationResult, KvText } from './handle/kv-entries.ts';
+} from './api/kv/kv-arguments.ts';
+export type { KvOperationResult, KvText } from './api/kv/kv-entries.ts';
 export type {
   KvCallOptions,
   KvClient,
@@ -41,7 +41,7 @@ export type {
   KvRangeOptions,
   KvReadOptions,
   KvTxnAnswer,
-} from './handle/kv-client.ts';
+} from './api/kv/kv-client.ts';
 export {
   CallRefusedError,
   InvalidEndpointError,
@@ -73,7 +73,7 @@ export type {
   ShardSettingsChange,
   ShardStretch,
 } from './client/client-shards.ts';
-export { withDelta } from './servers/management/map-delta.ts';
+export { withDelta } from './api/management/map-delta.ts';
 export type { ClusterPicture, ClusterSource, SeenMember } from './model/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';
 export type { EndpointChange } from './model/endpoint-table.ts';

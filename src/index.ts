@@ -1,7 +1,7 @@
 /** funknode as a library: a node in this process. The tools for talking to a node elsewhere are in `funknode/client`. */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
-export type { ClusterReader } from './node/cluster-reader.ts';
+export type { ClusterReader } from './client/cluster-reader.ts';
 export type { NodeStreams } from './servers/events/node-streams.ts';
 export { LivenessSettingsError } from './core/liveness/errors.ts';
 export { type Endpoint, formatEndpoint, parseEndpoint } from './model/endpoint.ts';
@@ -16,9 +16,9 @@ export type { RestartPermit } from './model/restart-permit.ts';
 export type { MemberView, NodeView, Waiting } from './model/node-view.ts';
 export type { FormerOwner, Owner, OwnerPair, Ownership, ReleaseEnd, ShardMap } from './model/shard-map.ts';
 export type { ClusterTls } from './io/tls/secure-options.ts';
-export { FunkNode, type FunkNodeHooks } from './node/funk-node.ts';
+export { FunkNode, type FunkNodeHooks } from './node/library/funk-node.ts';
 export { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from './config/node-config.ts';
-export { NotReadyError, type ReadyOptions } from './node/node-ready.ts';
+export { NotReadyError, type ReadyOptions } from './node/library/node-ready.ts';
 export { NodeThreadError, NotRunningError } from './node/node-runner.ts';
 export type { Logger, LogLevel } from './model/ports/logger.ts';
 export {
@@ -28,7 +28,7 @@ export {
   type QueryCounts,
   type QueryOptions,
   type UserEvent,
-} from './node/node-gossip.ts';
+} from './node/library/node-gossip.ts';
 export {
   AlreadyMemberError,
   JoinFailedError,
@@ -39,18 +39,18 @@ export {
   StorageShortError,
   TagsTooLargeError,
   UnknownNodeError,
-} from './handle/handle-errors.ts';
-export { LivenessChecker, type LivenessCheckerOptions } from './node/liveness-checker.ts';
-export { LivenessEndpoint } from './node/liveness-endpoint.ts';
-export type { NodeHandle } from './handle/node-handle.ts';
-export type { PermitRequest } from './handle/node-requests.ts';
+} from './api/handle-errors.ts';
+export { LivenessChecker, type LivenessCheckerOptions } from './node/library/liveness-checker.ts';
+export { LivenessEndpoint } from './node/library/liveness-endpoint.ts';
+export type { NodeHandle } from './api/node-handle.ts';
+export type { PermitRequest } from './api/node-requests.ts';
 export type {
   KvBytes,
   KvCompareInput,
   KvKeys,
   KvMutationInput,
   KvOperationInput,
-} from './handle/kv-arguments.ts';
+} from './api/kv/kv-arguments.ts';
 export {
   type KvCallOptions,
   KvClient,
@@ -58,7 +58,7 @@ export {
   type KvRangeOptions,
   type KvReadOptions,
   type KvTxnAnswer,
-} from './handle/kv-client.ts';
+} from './api/kv/kv-client.ts';
 export {
   BusyError,
   InvalidKvRequestError,
@@ -68,8 +68,8 @@ export {
   SessionMisusedError,
   StoreFullError,
   TooLargeError,
-} from './handle/kv-errors.ts';
-export type { KvOperationResult, KvText } from './handle/kv-entries.ts';
+} from './api/kv/kv-errors.ts';
+export type { KvOperationResult, KvText } from './api/kv/kv-entries.ts';
 export {
   fastShardOfBytes,
   fastShardOfInteger,
@@ -79,7 +79,7 @@ export {
   shardOfInteger,
   shardOfString,
 } from './model/shard-functions.ts';
-export type { ShardKey, ShardNumbering, ShardReadings } from './node/shard-api.ts';
+export type { ShardKey, ShardNumbering, ShardReadings } from './node/library/shard-api.ts';
 export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv.ts';
 export {
   type AcquiredShard,

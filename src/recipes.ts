@@ -2,8 +2,8 @@
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export { TimedOutError, UnreachableError } from './client/client-errors.ts';
-export { OutcomeUnknownError } from './handle/handle-errors.ts';
-export type { KvBytes } from './handle/kv-arguments.ts';
+export { OutcomeUnknownError } from './api/handle-errors.ts';
+export type { KvBytes } from './api/kv/kv-arguments.ts';
 export { type Coordination, coordination, type CoordinationOptions } from './recipes/coordination.ts';
 export type { Counter } from './recipes/counter.ts';
 export type { CronTimes } from './recipes/cron.ts';

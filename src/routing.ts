@@ -22,7 +22,7 @@ export {
 } from './servers/routing/grpc-routing.ts';
 export { HttpRouting, type HttpRoutingOptions, type ShardOf } from './servers/routing/http-routing.ts';
 export type { OwnerTls, OwnerTlsSettings } from './servers/routing/owner-connections.ts';
-export { type KnownOwner, RouteAbandonedError, RouteError } from './servers/routing/route-error.ts';
+export { type KnownOwner, RouteAbandonedError, RouteError } from './api/routing/route-error.ts';
 export {
   HEADER_ENDPOINT,
   HEADER_EPOCH,
@@ -34,5 +34,5 @@ export {
   HEADER_SHARD,
   HOPS_MAX,
   type RouteReason,
-} from './servers/routing/route-headers.ts';
+} from './api/routing/route-headers.ts';
 export { type RoutedNode, ShardRouter, type ShardRouterOptions } from './servers/routing/shard-router.ts';

@@ -1,7 +1,7 @@
 /** `import { startCluster } from 'funknode/testing'`: a cluster inside the process of a test, without sockets or files. */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { ConfigError } from './config/config-error.ts';
-export { NotReadyError } from './node/node-ready.ts';
+export { NotReadyError } from './node/library/node-ready.ts';
 export { NotRunningError } from './node/node-runner.ts';
 export type { NodeSetup, TestClusterOptions, TestNodeOptions } from './testing/cluster-options.ts';
 export type { TriggeredRun, TriggerOptions } from './testing/schedules.ts';

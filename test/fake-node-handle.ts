@@ -1,5 +1,5 @@
 /** A node without a cluster: a NodeHandle whose view, numbers and answers a test sets. Nothing here waits or listens. */
-import { callListenerSoon } from '../src/node/guarded-calls.ts';
+import { callListenerSoon } from '../src/api/guarded-calls.ts';
 import { Kv } from '../src/core/kv/kv.ts';
 import { parseEndpoint, type Endpoint } from '../src/model/endpoint.ts';
 import {
@@ -27,10 +27,10 @@ import {
   NotLeaderError,
   RefusedError,
   UnknownNodeError,
-} from '../src/handle/handle-errors.ts';
-import { doneOrError } from '../src/handle/kv-errors.ts';
-import { type CallOptions, type Discovered, NodeHandle } from '../src/handle/node-handle.ts';
-import type { RequestAnswer, RequestInput, RequestName } from '../src/handle/node-requests.ts';
+} from '../src/api/handle-errors.ts';
+import { doneOrError } from '../src/api/kv/kv-errors.ts';
+import { type CallOptions, type Discovered, NodeHandle } from '../src/api/node-handle.ts';
+import type { RequestAnswer, RequestInput, RequestName } from '../src/api/node-requests.ts';
 import { zeroStats } from './fake-node-stats.ts';
 
 export interface FakeCall {

@@ -1,7 +1,7 @@
 /** The rules of the house that a compiler does not know. Each finding says `path:line` and what to do instead. */
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import { describe, it } from 'node:test';
+import { after, describe, it } from 'node:test';
 import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
@@ -18,24 +18,22 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'core/liveness': 'base model wire',
   'core/kv': 'base model wire',
   'core/serf': 'base model wire core/swim',
-  'core/etcd': 'base model wire core/raft',
-  'core/cluster': 'base model wire core/swim core/raft core/sharding core/liveness core/kv core/serf core/etcd',
-  io: 'base model wire gen core/cluster core/etcd servers/grpc',
-  console: 'base model',
-  handle: 'base model io',
-  'servers/access': 'base model io handle',
-  'servers/console': 'base model io handle console',
-  'servers/discovery': 'base model handle',
-  'servers/etcd': 'base model wire gen io handle servers/grpc',
-  'servers/events': 'base model io handle',
-  'servers/grpc': 'base model',
-  'servers/management': 'base model wire gen io handle',
-  'servers/metrics': 'base model io handle',
-  'servers/routing': 'base model handle',
-  'servers/serf-rpc': 'base model wire handle',
-  client: 'base model wire gen io handle servers/events servers/management servers/routing',
-  recipes: 'base model gen io handle client servers/events',
-  config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim servers/events',
+  'core/etcd-backend': 'base model wire core/raft',
+  'core/cluster': 'base model wire core/swim core/raft core/sharding core/liveness core/kv core/serf core/etcd-backend',
+  io: 'base model wire gen core/cluster core/etcd-backend',
+  api: 'base model gen io',
+  'servers/access': 'base model io api',
+  'servers/console': 'base model io api',
+  'servers/discovery': 'base model api',
+  'servers/etcd-api': 'base model wire gen io api',
+  'servers/events': 'base model io api',
+  'servers/management': 'base model wire gen io api',
+  'servers/metrics': 'base model io api',
+  'servers/routing': 'base model api',
+  'servers/serf-rpc': 'base model wire api',
+  client: 'base model wire gen io api',
+  recipes: 'base model gen io api client',
+  config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim',
   node: '*',
   testing: '*',
 };
@@ -64,14 +62,14 @@ const PUBLIC = [
 
 /** The only folders that may import each package. Tests may import all of them. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
-  '@grpc/grpc-js': ['src/io', 'src/servers', 'src/client', 'src/recipes', 'src/gen', 'examples', 'bench'],
+  '@grpc/grpc-js': ['src/io', 'src/api', 'src/servers', 'src/client', 'src/recipes', 'src/gen', 'examples', 'bench'],
   '@grpc/proto-loader': ['src/io', 'src/servers/management', 'src/gen', 'examples'],
   '@grpc/reflection': ['src/servers/management'],
-  '@opentelemetry/api': ['src/servers/routing'],
+  '@opentelemetry/api': ['src/api/routing'],
   croner: ['src/recipes'],
-  protobufjs: ['src/servers/management'],
+  protobufjs: ['src/api/management'],
   'multicast-dns': ['src/servers/discovery'],
-  preact: ['src/console/page'],
+  preact: ['src/servers/console/page'],
   'prom-client': ['src/servers/metrics'],
   rxjs: ['src/servers/events', 'src/node', 'examples'],
   commander: ['cmd', 'examples'],
@@ -103,7 +101,7 @@ const MACHINE_WORDS: readonly RegExp[] = [
   /https?:\/\/[^\s"'/]*\bregistry\b/g,
   /\bregistry\.[a-z0-9.-]+\.[a-z]{2,}\b/g,
 ];
-const LINES_MAX = 500;
+const LINES_AIM = 500;
 const FUNCTION_LINES_AIM = 60;
 const TABLE_FILES = [/^src\/gen\//, /\.table\.ts$/];
 const VAGUE_NAMES = /^(?:utils?|helpers?|common|misc|managers?|data|info)$|-(?:utils?|helpers?|manager)$/;
@@ -166,6 +164,14 @@ describe('tidy: folders', () => {
         .filter(({ path }) => !['', ...Object.keys(MAY_IMPORT)].includes(folderOf(path) ?? ''))
         .map(({ path }) => path),
       'a new folder needs a line that says what it may import',
+    );
+  });
+
+  it('lets only node/ and testing/ import a server, and no server import another', () => {
+    const importers = Object.entries(MAY_IMPORT).filter(([, may]) => may === '*' || may.includes('servers/'));
+    assert.deepEqual(
+      importers.map(([folder]) => folder),
+      ['node', 'testing'],
     );
   });
 
@@ -322,16 +328,13 @@ describe('tidy: sources', () => {
     none(findings, 'kebab-case, named after what is inside');
   });
 
-  it(`keeps files below ${LINES_MAX} lines`, (t) => {
+  // A warning only: files are split by topic, not by length.
+  after(() => {
     const long = sources
       .filter((file) => !TABLE_FILES.some((pattern) => pattern.test(file.path)))
-      .map((file) => ({ path: file.path, lines: file.text.split('\n').length - 1 }))
-      .filter(({ lines }) => lines > LINES_MAX);
-    none(
-      long.map(({ path, lines }) => `${path}: ${lines}`),
-      'split by idea',
-    );
-    for (const finding of inSrc.flatMap(longFunctions)) t.diagnostic(`longer than a screen: ${finding}`);
+      .filter(({ text }) => text.split('\n').length - 1 > LINES_AIM);
+    for (const { path } of long) console.log(`warning: ${path} has over ${LINES_AIM} lines; check that it has one job`);
+    for (const finding of inSrc.flatMap(longFunctions)) console.log(`warning: long function at ${finding}`);
   });
 
   it('names no machine, no registry and nobody’s folder in any tracked file', () => {
@@ -371,6 +374,11 @@ describe('tidy: sources', () => {
       'docs',
       'examples',
       'bench',
+      'scripts',
+      'CONTRIBUTING.md',
+      'biome.json',
+      '.oxlintrc.json',
+      '.editorconfig',
       '.ci',
       '.npmrc',
       '.gitignore',

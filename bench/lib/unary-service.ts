@@ -1,7 +1,7 @@
 /** One process of `unary.ts`: answers each unary call with 30 bytes, by the server that its argument names. Prints its port. */
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
-import { TestServer } from '../../test/servers/grpc/test-server.ts';
+import { TestServer } from '../../test/io/grpc/test-server.ts';
 import { SAY } from './echo.ts';
 
 const REPLY: Buffer = Buffer.alloc(30, 'r');

@@ -1,6 +1,6 @@
 /** Prints results to stdout, as lines, tables or JSON. Control characters are escaped in all of them. */
 import Table from 'cli-table3';
-import { printable } from '../../src/model/printed-text.ts';
+import { printable } from '../../src/model/text/printed-text.ts';
 import { colors } from './colors.ts';
 
 export { printJson, printLine, printNotice } from '../terminal.ts';

@@ -21,7 +21,7 @@ import { formatDuration } from '../../src/model/text/durations.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from './exit-codes.ts';
 import type { GlobalOptions, TlsFiles } from './options.ts';
 import { printable, printNotice } from './output.ts';
-import { shellWord } from '../../src/model/printed-text.ts';
+import { shellWord } from '../../src/model/text/printed-text.ts';
 
 type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 

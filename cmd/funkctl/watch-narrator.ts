@@ -1,6 +1,6 @@
 /** Turns changes of a watched cluster into lines of text, by comparing them with the state before. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
-import { waitingText } from '../../src/model/waiting-text.ts';
+import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { printable } from './output.ts';
 
 export class WatchNarrator {

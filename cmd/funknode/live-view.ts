@@ -3,7 +3,7 @@ import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { MemberView, NodeView } from '../../src/model/node-view.ts';
 import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/tags.ts';
-import { printable } from '../../src/model/printed-text.ts';
+import { printable } from '../../src/model/text/printed-text.ts';
 
 /** The part of a node handle that the view uses. */
 export interface Viewed {

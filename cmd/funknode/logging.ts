@@ -3,7 +3,7 @@ import { type DestinationStream, destination, type Logger as Pino, pino } from '
 import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/option-table.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
-import { printable, printableJson } from '../../src/model/printed-text.ts';
+import { printable, printableJson } from '../../src/model/text/printed-text.ts';
 
 export interface LogSettings {
   readonly level: LogLevel;

@@ -7,7 +7,7 @@ import type { ShardMap } from '../../src/model/shard-map.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
 import type { HealthProblem } from '../../src/model/health-problem.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
-import { waitingText } from '../../src/model/waiting-text.ts';
+import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { detailOf } from './details.ts';
 import type { Log } from './logging.ts';
 

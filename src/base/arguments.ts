@@ -1,6 +1,6 @@
 /**
  * Checks of the arguments that users pass to the library. They run at the public methods and functions, so that the code behind them may rely on the
- * types: a class lists the arguments of its methods in one table (`handle/checked-methods.ts`), a function calls {@link checkCall}.
+ * types: a class lists the arguments of its methods in one table (`api/checked-methods.ts`), a function calls {@link checkCall}.
  */
 import { FunkError } from './errors.ts';
 

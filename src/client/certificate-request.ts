@@ -13,10 +13,10 @@ import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
 import type { ClusterId } from '../model/ids.ts';
 import type { NodeKind } from '../model/node-state.ts';
-import { CHANNEL_OPTIONS, deadlineIn } from '../servers/management/grpc-options.ts';
-import { loadProtos } from '../servers/management/protos.ts';
-import { FUNK_CODE_KEY } from '../servers/management/status.ts';
-import { callUnary } from '../servers/management/unary-call.ts';
+import { CHANNEL_OPTIONS, deadlineIn } from '../api/management/grpc-options.ts';
+import { loadProtos } from '../api/management/protos.ts';
+import { FUNK_CODE_KEY } from '../api/management/status.ts';
+import { callUnary } from '../api/management/unary-call.ts';
 import { CallRefusedError } from './client-errors.ts';
 
 const CALL_MS = 10_000;

@@ -15,8 +15,8 @@ import {
   textOrBytes,
   yesOrNo,
 } from '../base/arguments.ts';
-import type { MethodChecks } from '../handle/checked-methods.ts';
-import { address, count, number, signalOptions } from '../handle/shared-checks.ts';
+import type { MethodChecks } from '../api/checked-methods.ts';
+import { address, count, number, signalOptions } from '../api/shared-checks.ts';
 import type { ManagementClient } from './client.ts';
 
 const texts: Check = optional(listOf(text));

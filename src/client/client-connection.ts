@@ -2,7 +2,7 @@
 import type { ChannelOptions, Client } from '@grpc/grpc-js';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
-import { loadProtos, type Protos } from '../servers/management/protos.ts';
+import { loadProtos, type Protos } from '../api/management/protos.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';

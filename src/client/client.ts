@@ -12,8 +12,8 @@ import type { WhoAmIResponse__Output } from '../gen/funk/v1/WhoAmIResponse.ts';
 import type { ListNodesResponse__Output } from '../gen/managepb/ListNodesResponse.ts';
 import type { KeyOperation } from '../model/gossip-request.ts';
 import { checkCall } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
-import { address as addressCheck } from '../handle/shared-checks.ts';
+import { checkArguments } from '../api/checked-methods.ts';
+import { address as addressCheck } from '../api/shared-checks.ts';
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { type Endpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { CONNECT_OPTIONS, MANAGEMENT_ARGUMENTS } from './client-arguments.ts';
@@ -58,9 +58,9 @@ import type { ClientConnection } from './client-connection.ts';
 import { openConnection, readStream, toClientError } from './management-calls.ts';
 import { OperationsClient } from './operations-client.ts';
 import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
-import { deadlineIn } from '../servers/management/grpc-options.ts';
-import type { Protos } from '../servers/management/protos.ts';
-import { type CallableMethod, callUnary } from '../servers/management/unary-call.ts';
+import { deadlineIn } from '../api/management/grpc-options.ts';
+import type { Protos } from '../api/management/protos.ts';
+import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
 
 /** The port of a management endpoint unless its address names another. */
 export const MANAGEMENT_PORT: number = 7948;

@@ -6,7 +6,7 @@ import { clockProblem, shownNode } from '../io/tls/shown-authority.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
-import { shellWord } from '../model/printed-text.ts';
+import { shellWord } from '../model/text/printed-text.ts';
 
 const LOOK_MS = 2_000;
 

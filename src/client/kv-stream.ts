@@ -10,9 +10,9 @@ import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeRespon
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
 import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { KvRequest } from '../model/kv.ts';
-import { abortable } from '../handle/abortable.ts';
-import { KvClient, type KvTryOptions } from '../handle/kv-client.ts';
-import { kvErrorOf, type KvDone } from '../handle/kv-errors.ts';
+import { abortable } from '../api/abortable.ts';
+import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
+import { kvErrorOf, type KvDone } from '../api/kv/kv-errors.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
 import { type ClusterCredentials, shownMetadata } from './client-options.ts';
@@ -20,11 +20,11 @@ import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
-import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../servers/management/grpc-options.ts';
-import { doneOf } from '../servers/management/kv-replies.ts';
-import { askOf } from '../servers/management/kv-requests.ts';
-import { FUNK_CODE_KEY } from '../servers/management/status.ts';
-import { loadProtos, type Protos } from '../servers/management/protos.ts';
+import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
+import { doneOf } from '../api/management/kv-replies.ts';
+import { askOf } from '../api/management/kv-requests.ts';
+import { FUNK_CODE_KEY } from '../api/management/status.ts';
+import { loadProtos, type Protos } from '../api/management/protos.ts';
 
 /** The tag of a protobuf field and its longest number. */
 const FIELD_BYTES_MAX = 12;

@@ -1,7 +1,7 @@
 /** The credential of a person: made by a token, renewed by itself, and found by the certificate that a node shows. */
 import { X509Certificate } from 'node:crypto';
 import { checkCall, text } from '../base/arguments.ts';
-import { address as addressCheck, signalOptions } from '../handle/shared-checks.ts';
+import { address as addressCheck, signalOptions } from '../api/shared-checks.ts';
 import { type Credential, readCredentials, type StoredCredential } from '../io/tls/credential-file.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';

@@ -2,10 +2,10 @@
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { fields, listOf, optional, text } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
-import { count } from '../handle/shared-checks.ts';
-import type { Protos } from '../servers/management/protos.ts';
-import type { CallableMethod } from '../servers/management/unary-call.ts';
+import { checkArguments } from '../api/checked-methods.ts';
+import { count } from '../api/shared-checks.ts';
+import type { Protos } from '../api/management/protos.ts';
+import type { CallableMethod } from '../api/management/unary-call.ts';
 import { CALL_OPTIONS } from './client-arguments.ts';
 import type { ManagementCallOptions } from './client-options.ts';
 

@@ -2,7 +2,7 @@
 import { checkCall } from '../base/arguments.ts';
 import { SystemRandom } from '../io/system-random.ts';
 import { ShardCalls, type ShardCallsOptions } from './routing/shard-calls.ts';
-import { SHARD_CALLS, SHARD_FETCH } from '../servers/routing/routing-arguments.ts';
+import { SHARD_CALLS, SHARD_FETCH } from './routing/routing-arguments.ts';
 import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Options that batch events for handler scripts and clients of the Serf agent RPC, as a Serf agent does: serf-wire.md 19.2. */
-import type { AgentTiming } from '../servers/events/agent-events.ts';
+import type { AgentTiming } from '../model/agent-event.ts';
 import { durationOption, type Option, type OptionTable } from './option.ts';
 
 /** serf: CoalescePeriod, QuiescentPeriod, UserCoalescePeriod, UserQuiescentPeriod; milliseconds. */

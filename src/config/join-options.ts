@@ -1,7 +1,7 @@
 /** What is printed for the next node of a secured cluster. */
 import { isLocalHost, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
-import { shellWord } from '../model/printed-text.ts';
+import { shellWord } from '../model/text/printed-text.ts';
 
 const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 

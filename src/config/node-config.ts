@@ -1,6 +1,6 @@
 /** Validates the options of a node, and completes them to its configuration (`NodeConfig`). */
-import type { AgentTiming } from '../servers/events/agent-events.ts';
-import type { HandlerSpec } from '../servers/events/handler-spec.ts';
+import type { AgentTiming } from '../model/agent-event.ts';
+import type { HandlerSpec } from '../model/handler-spec.ts';
 import type { NodeOptions } from './node-options.ts';
 import { checkCall, fields } from '../base/arguments.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';

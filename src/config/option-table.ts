@@ -6,7 +6,7 @@
  * each. `NodeConfig` then has its value.
  */
 import type { Endpoint } from '../model/endpoint.ts';
-import type { HandlerSpec } from '../servers/events/handler-spec.ts';
+import type { HandlerSpec } from '../model/handler-spec.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { NodeKind } from '../model/node-state.ts';
 import type { RaftProfile } from '../core/raft/config.ts';

@@ -1,5 +1,5 @@
 /** Schemas for the kinds of option values. Flags, environment, YAML and the library use the same ones. */
-import { type HandlerSpec, parseHandlerSpec } from '../servers/events/handler-spec.ts';
+import { type HandlerSpec, parseHandlerSpec } from '../model/handler-spec.ts';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
 import { parseDuration } from '../model/text/durations.ts';

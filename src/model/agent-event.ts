@@ -31,3 +31,15 @@ export type AgentEvent =
 
 /** Subscribes to all later events. Returns the function that ends the subscription. */
 export type AgentEventSource = (listener: (event: AgentEvent) => void) => () => void;
+
+/** A batch is delivered `windowMs` after its first event, or after `quietMs` without a new event. */
+export interface CoalescerTiming {
+  readonly windowMs: number;
+  readonly quietMs: number;
+}
+
+/** How member events and user events are coalesced. */
+export interface AgentTiming {
+  readonly members: CoalescerTiming;
+  readonly users: CoalescerTiming;
+}

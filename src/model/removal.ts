@@ -1,6 +1,6 @@
 /** What a removed node, and whoever asks for it, is told. */
 import type { NodeId } from './ids.ts';
-import { shellOperand } from './printed-text.ts';
+import { shellOperand } from './text/printed-text.ts';
 
 export interface Removal {
   readonly node: NodeId;

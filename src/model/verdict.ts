@@ -1,7 +1,7 @@
 /** Whether a cluster is well, in one sentence for people, and what to do if it is not. For the console and `funkctl top`. */
 import type { MemberStatus } from './member.ts';
 import { TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
-import { shellOperand } from './printed-text.ts';
+import { shellOperand } from './text/printed-text.ts';
 
 /** `fault`: something is not served. `warning`: it soon may not be. `notice`: worth knowing, nothing to do. */
 export type Severity = 'fault' | 'warning' | 'notice' | 'well';

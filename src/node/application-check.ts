@@ -5,7 +5,7 @@
 import { get } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import type { NodeConfig } from '../config/node-config.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_APPLICATION } from '../model/tags.ts';
 import { killShell, spawnShell } from '../io/platform/shell.ts';

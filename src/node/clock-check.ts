@@ -3,7 +3,7 @@
  * clocks, and nobody looks at them before something is refused.
  */
 import { request } from 'node:https';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_EP_HTTP } from '../model/tags.ts';

@@ -18,7 +18,7 @@ import {
   wholeSnapshot,
 } from '../wire/serf/snapshot-file.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { renameAsync } from '../io/platform/files.ts';
 
 const FLUSH_MS = 500;

@@ -3,7 +3,7 @@ import { gossipAddressAt } from '../io/transport/gossip-address.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { JoinSeeker } from '../servers/discovery/join-seeker.ts';
 import { type ResolvedJoin, resolveJoin } from '../servers/discovery/resolve-join.ts';
 

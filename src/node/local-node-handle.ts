@@ -1,6 +1,6 @@
 /** The handle of a node that runs in this thread: posts inputs to its loop and turns outcomes into promises. */
-import { abortable } from '../handle/abortable.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
+import { abortable } from '../api/abortable.ts';
+import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
@@ -10,7 +10,7 @@ import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts'
 import type { NodeView } from '../model/node-view.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
-import { HANDLE_ARGUMENTS, type ReadingMethods } from '../handle/handle-arguments.ts';
+import { HANDLE_ARGUMENTS, type ReadingMethods } from '../api/handle-arguments.ts';
 import {
   AlreadyMemberError,
   JoinFailedError,
@@ -21,10 +21,10 @@ import {
   StorageShortError,
   TagsTooLargeError,
   UnknownNodeError,
-} from '../handle/handle-errors.ts';
-import { doneOrError, type KvDone } from '../handle/kv-errors.ts';
-import { type CallOptions, type Discovered, NodeHandle } from '../handle/node-handle.ts';
-import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../handle/node-requests.ts';
+} from '../api/handle-errors.ts';
+import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
+import { type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
+import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';

@@ -1,8 +1,8 @@
 /** What a server for clients of etcd asks of the node in this thread. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodeHandle } from '../handle/node-handle.ts';
-import type { StoreAccess, StoreWatch } from '../handle/store-access.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
+import type { StoreAccess, StoreWatch } from '../api/store-access.ts';
 import type { History } from '../model/ports/history.ts';
 import type { AuthView } from '../model/auth.ts';
 import type { Revision } from '../model/kv.ts';

@@ -2,7 +2,7 @@
 import type { ReportFailure } from '../model/contained-failures.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Random } from '../base/random.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { listSiblingSlots } from '../io/storage/sibling-slots.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';

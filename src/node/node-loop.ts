@@ -20,7 +20,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { LoopStats } from '../model/node-stats.ts';
 import type { StoreAnswer, StoreRequest } from '../model/store-request.ts';
 import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
-import { callListener, callListenerSoon } from './guarded-calls.ts';
+import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
 import { StoreWatches } from './store-watches.ts';
 import { withoutReplaced } from './turn-events.ts';
 import { InvariantError } from '../base/assert.ts';

@@ -6,7 +6,7 @@ import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
 
 /** Callbacks of the application, all called in its thread. */

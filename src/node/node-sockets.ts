@@ -4,7 +4,7 @@ import { ConfigError } from '../config/config-error.ts';
 import type { EtcdConfig } from '../config/etcd-options.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { ClusterInput } from '../core/cluster/messages.ts';
-import type { EtcdInput } from '../core/etcd/messages.ts';
+import type { EtcdInput } from '../core/etcd-backend/messages.ts';
 import { SecureDatagrams } from '../io/tls/secure-datagrams.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import { bindAny, bindGossip, type GossipSockets } from '../io/transport/bind.ts';

@@ -1,5 +1,5 @@
 /** Begins to keep the history of a node, in its data directory if it has one. */
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { HistoryFile } from '../servers/events/history-file.ts';

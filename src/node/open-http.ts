@@ -1,10 +1,10 @@
 /** The HTTP port of a node: metrics, health, service discovery and the console. */
 import { join } from 'node:path';
 import type { NodeConfig } from '../config/node-config.ts';
-import { type AccessControl, OPEN_ACCESS } from '../handle/access-control.ts';
-import type { AskManagement } from '../handle/local-calls.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
-import type { StoreAccess } from '../handle/store-access.ts';
+import { type AccessControl, OPEN_ACCESS } from '../api/access/access-control.ts';
+import type { AskManagement } from '../api/local-calls.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
+import type { StoreAccess } from '../api/store-access.ts';
 import { packageVersion } from '../io/package-version.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
@@ -13,7 +13,7 @@ import type { History } from '../model/ports/history.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { Console } from '../servers/console/console.ts';
 import { PageFiles } from '../servers/console/page-files.ts';
-import { GuardedStore } from '../servers/etcd/guarded-store.ts';
+import { GuardedStore } from '../servers/etcd-api/guarded-store.ts';
 import { createHttpServer, type HttpServer } from '../servers/metrics/http-server.ts';
 import { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../servers/metrics/server-stats.ts';

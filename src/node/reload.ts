@@ -3,11 +3,11 @@ import { readGossipKeys } from '../config/gossip-keys.ts';
 import { changedOptions, optionText, withLiveOptions } from '../config/live-options.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { TAG_PRIORITY, TAG_WEIGHT } from '../model/tags.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { ownTags } from './own-tags.ts';
-import type { SecuredNode } from './secured-node.ts';
+import type { SecuredNode } from './security/secured-node.ts';
 
 export interface ReloadParts {
   readonly handle: Pick<NodeHandle, 'setTags'>;

@@ -9,7 +9,7 @@ import type { AgentEventSource } from '../model/agent-event.ts';
 import { type Endpoint, sameEndpoint } from '../model/endpoint.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { LogLines } from '../servers/serf-rpc/log-lines.ts';
 import type { RpcStats } from '../servers/serf-rpc/rpc-host.ts';
 import { createSerfRpcServer, type SerfRpcServer } from '../servers/serf-rpc/server.ts';

@@ -2,7 +2,7 @@
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
-import { timersOf } from '../handle/timers-of.ts';
+import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { type AcquireCall, type AcquiredShard, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';

@@ -9,7 +9,7 @@ import { isLoopback, isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { mayRunStandIns, standInConfig } from '../config/stand-in-config.ts';
 import { RAFT_PROFILES } from '../core/raft/config.ts';
-import type { NodeHandle } from '../handle/node-handle.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
 import { isBorrowed } from '../io/storage/borrowed-directory.ts';
 import { peekDirectory } from '../io/storage/data-directory.ts';
 import type { SlotChoice } from '../io/storage/data-slots.ts';

@@ -1,7 +1,7 @@
 /** Watches of the key-value store for callers in the node's thread: passes their wishes to the core, those of a turn together, and to each its outcomes. */
 import type { ClusterInput, WatchChange } from '../core/cluster/messages.ts';
 import type { WatchId, WatchOutput } from '../core/kv/messages.ts';
-import type { StoreWatch } from '../handle/store-access.ts';
+import type { StoreWatch } from '../api/store-access.ts';
 import type { Revision } from '../model/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';

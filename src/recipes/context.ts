@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
-import { timersOf } from '../handle/timers-of.ts';
+import { timersOf } from '../api/timers-of.ts';
 import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';

@@ -18,8 +18,8 @@ import {
 } from '../base/arguments.ts';
 import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
-import type { KvBytes } from '../handle/kv-arguments.ts';
+import { checkArguments } from '../api/checked-methods.ts';
+import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { barrier } from './barrier.ts';
 import { Context, OPEN_CONTEXT, type OpenContext } from './context.ts';

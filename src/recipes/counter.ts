@@ -1,6 +1,6 @@
 /** A number that all processes count on. */
 import { type Check, InvalidArgumentError, optional, wholeNumber } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
+import { checkArguments } from '../api/checked-methods.ts';
 import type { Context } from './context.ts';
 import { type Transaction, transaction } from './transaction.ts';
 

@@ -1,5 +1,5 @@
 /** One leader at a time, and others that know it. */
-import type { KvBytes } from '../handle/kv-arguments.ts';
+import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { FollowOptions } from './follow.ts';

@@ -1,8 +1,8 @@
 /** A key that is there as long as this process: made again after a loss. */
 import { textOrBytes } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
+import { checkArguments } from '../api/checked-methods.ts';
 import { TimedOutError } from '../client/client-errors.ts';
-import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
+import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';

@@ -1,7 +1,7 @@
 /** Calls to the endpoints of a store with etcd's API: the next one when one is silent, again when all are, with a name and password if need be. */
 import * as grpc from '@grpc/grpc-js';
 import { UnreachableError } from '../client/client-errors.ts';
-import { OutcomeUnknownError } from '../handle/handle-errors.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { shownNode } from '../io/tls/shown-authority.ts';
 import { type EtcdMember, EtcdMembers, type Patience } from '../io/transport/etcd-members.ts';
 import type { Method } from '../io/transport/etcd-wire.ts';

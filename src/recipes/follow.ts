@@ -1,7 +1,7 @@
 /** All changes of some keys, in order: the keys as they are, then what happens from that revision on. */
 import { type Check, fields, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
-import { entryOf, type KvText } from '../handle/kv-entries.ts';
+import { entryOf, type KvText } from '../api/kv/kv-entries.ts';
 import type { KeyValue, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';

@@ -4,9 +4,9 @@
  */
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
-import { abortable } from '../handle/abortable.ts';
-import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { abortable } from '../api/abortable.ts';
+import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';

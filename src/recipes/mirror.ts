@@ -1,10 +1,10 @@
 /** A local copy of some keys that follows the store. */
 import { text } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
+import { checkArguments } from '../api/checked-methods.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { Listeners } from '../base/listeners.ts';
-import { abortable } from '../handle/abortable.ts';
-import { pulled } from '../servers/events/watch-iterator.ts';
+import { abortable } from '../api/abortable.ts';
+import { pulled } from '../api/watch-iterator.ts';
 import type { Context } from './context.ts';
 import { type Area, type KeyEntry, follow, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
 

@@ -1,6 +1,6 @@
 /** A job that is done once, whoever comes first. */
 import { utf8 } from '../base/bytes.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
 import { lossOf, type Term } from './hold.ts';
 import { takeTurn } from './line.ts';

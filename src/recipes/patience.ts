@@ -1,6 +1,6 @@
 /** For what must survive an outage of the store. */
-import { abortable } from '../handle/abortable.ts';
-import { OutcomeUnknownError } from '../handle/handle-errors.ts';
+import { abortable } from '../api/abortable.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';

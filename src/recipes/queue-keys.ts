@@ -3,7 +3,7 @@
  * is attached to a lease of its own. So the store measures it, and no clock of a process matters.
  */
 import { utf8 } from '../base/bytes.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { KeyValue } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { isInteger, parseDetails } from './run-record.ts';

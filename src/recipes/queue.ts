@@ -1,9 +1,9 @@
 /** Work that any process may do: each item goes to one at a time, the oldest first, until it is done or has failed too often. */
 import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
 import { TimedOutError } from '../client/client-errors.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
-import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { checkArguments } from '../api/checked-methods.ts';
+import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { KeyValue } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';

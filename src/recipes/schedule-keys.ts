@@ -1,6 +1,6 @@
 /** The keys of one schedule, and every change to them. Processes of 0.2.0 use `last` and `running` in the same way. */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { Hold } from './hold.ts';

@@ -1,6 +1,6 @@
 /** A job at planned times, each in one of the processes. */
 import { InvalidArgumentError } from '../base/arguments.ts';
-import { abortable } from '../handle/abortable.ts';
+import { abortable } from '../api/abortable.ts';
 import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { CronExpression, type CronTimes } from './cron.ts';

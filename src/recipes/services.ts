@@ -1,5 +1,5 @@
 /** The instances of a service, as they come and go. */
-import type { KvBytes } from '../handle/kv-arguments.ts';
+import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Context } from './context.ts';
 import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
 import type { KeyEntry, FollowOptions } from './follow.ts';

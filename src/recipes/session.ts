@@ -1,9 +1,9 @@
 /** A lease of this process at the store, kept alive, and all that hangs on it. */
 import { setMaxListeners } from 'node:events';
 import { binaryText, EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { OutcomeUnknownError } from '../handle/handle-errors.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { KvResult, LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
-import { timersOf } from '../handle/timers-of.ts';
+import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';

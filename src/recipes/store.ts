@@ -1,6 +1,6 @@
 /** What the recipes ask of a store with etcd's API. Tests have one in memory. */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { rangeOf } from '../handle/kv-arguments.ts';
+import { rangeOf } from '../api/kv/kv-arguments.ts';
 import type {
   KeyValue,
   KvResult,

@@ -1,9 +1,9 @@
 /** Reads and writes that belong together, repeated until nobody else has written what was read. */
 import { anything, text, textOrBytes } from '../base/arguments.ts';
-import { checkArguments } from '../handle/checked-methods.ts';
+import { checkArguments } from '../api/checked-methods.ts';
 import { randomInt } from 'node:crypto';
-import { bytesOf, type KvBytes } from '../handle/kv-arguments.ts';
-import { entryOf } from '../handle/kv-entries.ts';
+import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';

@@ -1,6 +1,6 @@
 /** How long a caller waits for its turn. */
 import { type ArgumentChecks, type Check, fields, milliseconds, optional, signal } from '../base/arguments.ts';
-import { abortable } from '../handle/abortable.ts';
+import { abortable } from '../api/abortable.ts';
 import type { KeyRange, KvEvent, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';

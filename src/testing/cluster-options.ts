@@ -11,7 +11,7 @@ import {
 } from '../base/arguments.ts';
 import type { Host } from '../config/host-interface.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
-import type { FunkNode, FunkNodeHooks } from '../node/funk-node.ts';
+import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
 
 /** All nodes share one thread, and the cost of a start grows faster than their number. */
 export const SIZE_MAX = 100;

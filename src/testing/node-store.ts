@@ -1,14 +1,14 @@
 /** The store for recipes in a test cluster. It calls the node directly, and retries and fails as the gRPC client does. */
 import { assert } from '../base/assert.ts';
 import { UnreachableError } from '../client/client-errors.ts';
-import { OutcomeUnknownError } from '../handle/handle-errors.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { LeaseId, Revision, StoreQuery, StoreTransaction } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult, WatchRequest } from '../model/store-request.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store.ts';
-import { errorOfAnswer } from '../servers/etcd/store-answers.ts';
+import { errorOfAnswer } from '../servers/etcd-api/store-answers.ts';
 import { STORE_ERRORS } from '../wire/kv/store-errors.ts';
 
 const LIMIT_MS = 10_000;

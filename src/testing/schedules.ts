@@ -4,9 +4,9 @@
  * the test happened to start shortly before the hour.
  */
 import { InvalidArgumentError, shown } from '../base/arguments.ts';
-import { abortable } from '../handle/abortable.ts';
-import type { FunkNode } from '../node/funk-node.ts';
-import { NotReadyError } from '../node/node-ready.ts';
+import { abortable } from '../api/abortable.ts';
+import type { FunkNode } from '../node/library/funk-node.ts';
+import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
 import type { Run, ScheduledJob } from '../recipes/schedule.ts';
 import type { Timetable } from '../recipes/timetable.ts';

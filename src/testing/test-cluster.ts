@@ -3,10 +3,10 @@ import { checkCall, fields, InvalidArgumentError, kind, optional, text, wholeNum
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { NodeId } from '../model/ids.ts';
-import { FunkNode } from '../node/funk-node.ts';
-import { NotReadyError } from '../node/node-ready.ts';
+import { FunkNode } from '../node/library/funk-node.ts';
+import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
-import type { ShardKey } from '../node/shard-api.ts';
+import type { ShardKey } from '../node/library/shard-api.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import {
   CLUSTER_OPTIONS,

@@ -1,7 +1,7 @@
 /** What `coordination(node)` runs on when the node belongs to a test cluster. */
 import type { LeaseId } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
-import type { FunkNode } from '../node/funk-node.ts';
+import type { FunkNode } from '../node/library/funk-node.ts';
 import { Context, type ContextParts } from '../recipes/context.ts';
 import { CronExpression } from '../recipes/cron.ts';
 import type { ScheduleParts } from '../recipes/schedule.ts';

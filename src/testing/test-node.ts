@@ -1,8 +1,8 @@
 /** A `FunkNode` that runs in a test cluster, and what the cluster controls it with. */
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
-import { FunkNode, type FunkNodeHooks } from '../node/funk-node.ts';
-import { HOOKS } from '../node/node-arguments.ts';
+import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
+import { HOOKS } from '../node/library/node-arguments.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { CREATE_RUNNER, type CreateRunner } from '../node/node-runner.ts';
 import { OPEN_CONTEXT, type OpenContext } from '../recipes/context.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData } from '@grpc/grpc-js';
 import { type ClusterCredentials, connectManagement, UnreachableError } from '../../src/client.ts';
-import { loadProtos } from '../../src/servers/management/protos.ts';
+import { loadProtos } from '../../src/api/management/protos.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 
 const ours = new TestAuthority();

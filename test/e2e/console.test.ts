@@ -1,7 +1,7 @@
 /** The console in a real browser: a cluster lives, nodes are killed, and the page says so and goes on. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { OPEN_ACCESS } from '../../src/handle/access-control.ts';
+import { OPEN_ACCESS } from '../../src/api/access/access-control.ts';
 import { shardOfString } from '../../src/model/shard-functions.ts';
 import { PageFiles } from '../../src/servers/console/page-files.ts';
 import { skipWithout } from '../peers/peer.ts';

@@ -7,7 +7,7 @@ import { freePort, until } from '../peers/peer.ts';
 import { SerfOnSockets } from '../peers/serf-on-sockets.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import { FUNKCTL, freshClusterName, PATIENCE_MS, Scratch } from './node-process.ts';
-import { shellWord } from '../../src/model/printed-text.ts';
+import { shellWord } from '../../src/model/text/printed-text.ts';
 
 /** Clears the screen in two ways, starts a line of its own, and reverses what follows. */
 const HOSTILE = 'x\u001b[2J\u009b2J\nFORGED\u202e';

@@ -333,7 +333,6 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   },
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
   { page: 'docs/protocols/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
-  { page: 'CONTRIBUTING.md', block: '', because: 'it is for developers, and needs a checkout' },
   { page: 'docs/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
   { page: 'docs/platforms.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
   { page: 'docs/deploy.md', block: 'podman build', because: 'it needs a container engine and an image registry' },

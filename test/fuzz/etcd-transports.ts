@@ -1,18 +1,11 @@
 /** Clients of both transports of the etcd port that send any headers and protocol version, which the clients of Node.js refuse to do. */
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { ROUTES } from '../../src/servers/etcd/http/routes.ts';
-import { FrameReader } from '../../src/servers/grpc/http2/frame-reader.ts';
-import { HpackDecoder } from '../../src/servers/grpc/http2/hpack-decoder.ts';
-import {
-  DEFAULT_WINDOW,
-  FLAG,
-  FRAME,
-  FRAME_BYTES_MAX,
-  PREFACE,
-  SETTING,
-} from '../../src/servers/grpc/http2/protocol.ts';
-import { frame, message, numbers, setting } from '../servers/grpc/frame-client.ts';
+import { ROUTES } from '../../src/servers/etcd-api/http/routes.ts';
+import { FrameReader } from '../../src/io/grpc/http2/frame-reader.ts';
+import { HpackDecoder } from '../../src/io/grpc/http2/hpack-decoder.ts';
+import { DEFAULT_WINDOW, FLAG, FRAME, FRAME_BYTES_MAX, PREFACE, SETTING } from '../../src/io/grpc/http2/protocol.ts';
+import { frame, message, numbers, setting } from '../io/grpc/frame-client.ts';
 import type { Header } from './awkward-values.ts';
 import { type EtcdRequest, varint } from './etcd-requests.ts';
 

@@ -148,7 +148,7 @@ describe('installing the package', () => {
 
 /** Without the console and the bundles, which need the whole project. */
 function copyBuild(checkout: string): void {
-  const tools = join(checkout, 'test', 'tools');
+  const tools = join(checkout, 'scripts');
   cpSync(join(ROOT, 'scripts/build.mjs'), join(tools, 'build.mjs'));
   writeFileSync(join(tools, 'build-page.mjs'), 'export const buildPage = () => false;\n');
   writeFileSync(join(tools, 'build-package.mjs'), 'export const buildPackage = () => false;\n');

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'nod
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { shellWord } from '../../src/model/printed-text.ts';
+import { shellWord } from '../../src/model/text/printed-text.ts';
 import { programPath, until } from '../peers/peer.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { exampleScript, writeFiles } from './example-application.ts';

@@ -11,7 +11,7 @@ import * as library from '../../src/index.ts';
 import * as offline from '../../src/offline.ts';
 import * as routing from '../../src/routing.ts';
 import { ManagementClient } from '../../src/client/client.ts';
-import { NodeHandle } from '../../src/handle/node-handle.ts';
+import { NodeHandle } from '../../src/api/node-handle.ts';
 
 /** By name, a value of each sort. */
 const VALUES: Readonly<Record<string, unknown>> = {

@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { SeededRandom } from '../../src/base/random.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
 import { Discovery, type FoundNode } from '../../src/servers/discovery/discovery.ts';
-import type { Discovered } from '../../src/handle/node-handle.ts';
+import type { Discovered } from '../../src/api/node-handle.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 const LOOPBACK = { address: '127.0.0.1', name: 'lo' };

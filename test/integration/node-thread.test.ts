@@ -28,7 +28,7 @@ import {
   UnknownNodeError,
 } from '../../src/index.ts';
 import { Peers } from '../../src/core/cluster/peers/peers.ts';
-import { ThreadNode } from '../../src/node/thread-node.ts';
+import { ThreadNode } from '../../src/node/thread/thread-node.ts';
 
 const PATIENCE_MS = 60_000;
 let clusters = 0;

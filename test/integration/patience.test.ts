@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connectKv, connectManagement } from '../../src/client.ts';
 import { FunkNode, formatEndpoint, type NodeOptions, NotReadyError, StoppedError } from '../../src/index.ts';
-import { KvClient } from '../../src/handle/kv-client.ts';
+import { KvClient } from '../../src/api/kv/kv-client.ts';
 
 let clusters = 0;
 

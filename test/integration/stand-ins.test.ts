@@ -8,7 +8,7 @@ import { describe, it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
 import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { mayRunStandIns } from '../../src/config/stand-in-config.ts';
-import { askHandle, KvClient } from '../../src/handle/kv-client.ts';
+import { askHandle, KvClient } from '../../src/api/kv/kv-client.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { Keyring } from '../../src/core/swim/swim.ts';
-import { TagsTooLargeError } from '../../src/handle/handle-errors.ts';
+import { TagsTooLargeError } from '../../src/api/handle-errors.ts';
 import { withProblems } from '../../src/model/reload-report.ts';
 import { type ReloadParts, reloadNode } from '../../src/node/reload.ts';
 

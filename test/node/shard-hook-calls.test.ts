@@ -12,7 +12,7 @@ import {
   type ShardHooks,
   type ShardRelease,
 } from '../../src/model/ports/shard-hooks.ts';
-import { hookCalls } from '../../src/node/shard-hooks.ts';
+import { hookCalls } from '../../src/node/library/shard-hooks.ts';
 
 const at = (value: number): LogIndex => value as LogIndex;
 const ids = (...shards: number[]): ShardId[] => shards as ShardId[];

@@ -1,7 +1,7 @@
 /** A store with etcd's rules in memory, for several processes whose connections can be cut. Its time is that of `Date`. */
 import { binaryText, compareBytes } from '../../src/base/bytes.ts';
 import { UnreachableError } from '../../src/client/client-errors.ts';
-import { OutcomeUnknownError } from '../../src/handle/handle-errors.ts';
+import { OutcomeUnknownError } from '../../src/api/handle-errors.ts';
 import type {
   KeyRange,
   KeyValue,

@@ -8,7 +8,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     name: 'C-22: the leadership key counts from the answer',
     by: 'story',
     play: 'etcd: C-22: answers that come late',
-    file: 'src/core/etcd/leader-election.js',
+    file: 'src/core/etcd-backend/leader-election.js',
     rule: 'const until = sentAt + ',
     broken: 'const until = now + ',
     foundBy: /I-33|SO-1/,
@@ -17,7 +17,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
   {
     name: 'C-22: a leader that etcd does not hear goes on',
     by: 'node',
-    file: 'src/core/etcd/leader-election.js',
+    file: 'src/core/etcd-backend/leader-election.js',
     rule: 'return this.#until;',
     broken: 'return this.#until + 2_000;',
     overrides: HARMED,
@@ -27,7 +27,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
   {
     name: 'C-22: what a leader writes is not guarded',
     by: 'node',
-    file: 'src/core/etcd/log-writer.js',
+    file: 'src/core/etcd-backend/log-writer.js',
     rule: 'after === undefined ? guards : [...guards, after]',
     broken: '[]',
     overrides: { ...HARMED, faults: ['midTurnPause', 'pause'], faultEveryMs: 500 },
@@ -37,7 +37,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
   {
     name: 'C-22: entries that are written late make the log shorter',
     by: 'node',
-    file: 'src/core/etcd/log-writer.js',
+    file: 'src/core/etcd-backend/log-writer.js',
     rule: 'after === undefined ? guards : [...guards, after]',
     broken: 'guards',
     overrides: HARMED,
@@ -47,7 +47,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
   {
     name: 'a read does not ask how far the log reaches',
     by: 'node',
-    file: 'src/core/etcd/etcd.js',
+    file: 'src/core/etcd-backend/etcd-backend.js',
     rule: 'const index = end === undefined ? undefined : indexIn(end);',
     broken: 'const index = end === undefined ? undefined : this.#commitIndex;',
     overrides: HARMED,
@@ -57,7 +57,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
   {
     name: 'a watch that died in silence is not noticed',
     by: 'node',
-    file: 'src/core/etcd/log-tail.js',
+    file: 'src/core/etcd-backend/log-tail.js',
     rule: 'this.#lacks(this.#polled)',
     broken: 'this.#lacks(undefined)',
     overrides: HARMED,

@@ -4,7 +4,7 @@
  * are compacted, and it is away for a while, for one node or for all.
  */
 import { equalBytes } from '../../src/base/bytes.ts';
-import { decodeIndex } from '../../src/core/etcd/key-layout.ts';
+import { decodeIndex } from '../../src/core/etcd-backend/key-layout.ts';
 import type {
   EtcdAnswer,
   EtcdEvent,
@@ -14,7 +14,7 @@ import type {
   EtcdRequest,
   EtcdEffect,
   KeyRange,
-} from '../../src/core/etcd/messages.ts';
+} from '../../src/core/etcd-backend/messages.ts';
 import type { Chance } from './chance.ts';
 import { Violation } from './violation.ts';
 

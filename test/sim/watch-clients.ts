@@ -3,7 +3,7 @@
  * seen the history of its range as the log has it: every event once, in order, and nothing else (kv-record.ts has the log).
  */
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
-import type { StoreWatch } from '../../src/handle/store-access.ts';
+import type { StoreWatch } from '../../src/api/store-access.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
 import type { KeyRange, KvEvent } from '../../src/model/kv.ts';
 import type { WatchOutcome } from '../../src/model/store-request.ts';

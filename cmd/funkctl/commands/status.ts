@@ -1,6 +1,6 @@
 /** `funkctl status`: the state of a node and its cluster. */
 import type { NodeStatus } from '../../../src/client.ts';
-import { waitingText } from '../../../src/model/waiting-text.ts';
+import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { withNode } from '../connection.ts';
 import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';

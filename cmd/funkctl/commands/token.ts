@@ -9,7 +9,7 @@ import { formatDuration, formatExactDuration } from '../../../src/model/text/dur
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
-import { shellWord } from '../../../src/model/printed-text.ts';
+import { shellWord } from '../../../src/model/text/printed-text.ts';
 
 export interface TokenFlags {
   readonly nodeRole?: string;

@@ -5,7 +5,7 @@ import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 import { newPassword } from '../secret-input.ts';
-import { shellOperand } from '../../../src/model/printed-text.ts';
+import { shellOperand } from '../../../src/model/text/printed-text.ts';
 
 export interface UserFlags {
   readonly permission?: ManagementRight;

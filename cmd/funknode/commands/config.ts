@@ -2,7 +2,7 @@
 import type { EndpointName, HandlerSpec, NodeConfig } from '../../../src/config/node-config.ts';
 import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
 import { inOrder, resolveSettings, type Settings } from '../settings.ts';
-import { printable, printableJson } from '../../../src/model/printed-text.ts';
+import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
 
 interface Row {
   readonly name: string;

@@ -11,7 +11,7 @@ import { Listeners } from '../../base/listeners.ts';
 import { type ClusterPicture, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
-import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from '../../servers/routing/routing-arguments.ts';
+import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
 import { ResolverInterfaceError, SchemeTakenError } from './errors.ts';
 
 export const CLUSTER_SCHEME = 'cluster';

@@ -4,8 +4,8 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoi
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
-import { synchronous } from '../../servers/routing/route-decision.ts';
-import type { RouteAnswer } from '../../servers/routing/route-headers.ts';
+import { synchronous } from '../../api/routing/route-decision.ts';
+import type { RouteAnswer } from '../../api/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
 

@@ -1,7 +1,7 @@
 /** When a request is sent again: if certainly no application has seen it, or if its sender declares it idempotent. */
 import type { ClusterSource } from '../../model/cluster-source.ts';
-import { RequestQueue } from '../../servers/routing/request-queue.ts';
-import type { RouteReason } from '../../servers/routing/route-headers.ts';
+import { RequestQueue } from '../../api/routing/request-queue.ts';
+import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 /** Default time that a request waits for an owner that can be reached. */
 export const PATIENCE_MS = 10_000;

@@ -14,9 +14,9 @@ import {
   status as Status,
 } from '@grpc/grpc-js';
 import type { Random } from '../../base/random.ts';
-import { grpcEnd, grpcRequest } from '../../servers/routing/grpc-trace.ts';
-import { RequestTrace, type WaitCause } from '../../servers/routing/request-trace.ts';
-import { describeThrown } from '../../servers/routing/route-error.ts';
+import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
+import { RequestTrace, type WaitCause } from '../../api/routing/request-trace.ts';
+import { describeThrown } from '../../api/routing/route-error.ts';
 import {
   HEADER_MAP,
   HEADER_REDIRECT,
@@ -24,12 +24,12 @@ import {
   readRouteAnswer,
   type RouteAnswer,
   type RouteReason,
-} from '../../servers/routing/route-headers.ts';
+} from '../../api/routing/route-headers.ts';
 import { leftMsUntil } from './deadlines.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
 import { isUnseen, pauseMs, REDIRECTS_AT_ONCE_MAX } from './retry-rules.ts';
-import type { RequestQueue } from '../../servers/routing/request-queue.ts';
+import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 export type Call = ReturnType<ChannelInterface['createCall']>;
 type Listener = Parameters<Call['start']>[1];

@@ -3,24 +3,18 @@ import { channel } from 'node:diagnostics_channel';
 import { FunkError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
-import {
-  httpEnd,
-  pathOf,
-  RequestTrace,
-  type TracedRequest,
-  type WaitCause,
-} from '../../servers/routing/request-trace.ts';
+import { httpEnd, pathOf, RequestTrace, type TracedRequest, type WaitCause } from '../../api/routing/request-trace.ts';
 import {
   HEADER_MAP,
   HEADER_REDIRECT,
   HEADER_SHARD,
   readRouteAnswer,
   type RouteAnswer,
-} from '../../servers/routing/route-headers.ts';
+} from '../../api/routing/route-headers.ts';
 import { ListeningCheck } from './listening-check.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
 import { isUnseen, PATIENCE_MS, pauseMs, queueFor, REDIRECTS_AT_ONCE_MAX } from './retry-rules.ts';
-import type { RequestQueue } from '../../servers/routing/request-queue.ts';
+import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 /** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
 export class NoOwnerError extends FunkError {

@@ -1,6 +1,6 @@
 /** Inputs, effects, requests and outcomes of a node: what the runtime tells it, and what it asks of the runtime. */
 import type { EntryPoint } from '../../model/contained-failures.ts';
-import type { EtcdEffect, EtcdInput } from '../etcd/messages.ts';
+import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
 import type { AgreedCopy } from '../../model/backup.ts';
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';

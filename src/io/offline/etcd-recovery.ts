@@ -12,8 +12,15 @@ import {
   encodeIndex,
   IMAGE_PIECE_BYTES,
   KeyLayout,
-} from '../../core/etcd/etcd.ts';
-import type { EtcdAnswer, EtcdGuard, EtcdKeyValue, EtcdPut, EtcdRequest, KeyRange } from '../../core/etcd/messages.ts';
+} from '../../core/etcd-backend/etcd-backend.ts';
+import type {
+  EtcdAnswer,
+  EtcdGuard,
+  EtcdKeyValue,
+  EtcdPut,
+  EtcdRequest,
+  KeyRange,
+} from '../../core/etcd-backend/messages.ts';
 import { type ClusterId, type LogIndex, NO_INDEX } from '../../model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../model/log.ts';
 import type { Logger } from '../../model/ports/logger.ts';

@@ -4,7 +4,7 @@
  */
 import * as grpc from '@grpc/grpc-js';
 import { assert, unreachable } from '../../base/assert.ts';
-import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd/messages.ts';
+import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { WatchRequest } from '../../gen/etcdserverpb/WatchRequest.ts';
 import type { WatchResponse__Output } from '../../gen/etcdserverpb/WatchResponse.ts';
 import type { Logger } from '../../model/ports/logger.ts';

@@ -4,7 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
-import type { EtcdAnswer } from '../../core/etcd/messages.ts';
+import type { EtcdAnswer } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 

@@ -8,7 +8,7 @@ import type {
   EtcdKeyValue,
   EtcdRequest,
   KeyRange,
-} from '../../core/etcd/messages.ts';
+} from '../../core/etcd-backend/messages.ts';
 import type { AuthDefinition } from '../../gen/etcdserverpb/Auth.ts';
 import type { Compare } from '../../gen/etcdserverpb/Compare.ts';
 import type { KVDefinition } from '../../gen/etcdserverpb/KV.ts';

@@ -3,7 +3,7 @@
  * less processor time than with `@grpc/grpc-js`, above all on a node that sends few.
  */
 import type { Duplex } from 'node:stream';
-import { FrameReader, type FrameSink } from '../../servers/grpc/http2/frame-reader.ts';
+import { FrameReader, type FrameSink } from '../grpc/http2/frame-reader.ts';
 import {
   DEFAULT_WINDOW,
   FLAG,
@@ -14,10 +14,10 @@ import {
   SETTING,
   WINDOW_MAX,
   writeFrameHeader,
-} from '../../servers/grpc/http2/protocol.ts';
-import { type Outgoing, Sender } from '../../servers/grpc/sender.ts';
-import { readDirectly, writeDirectly } from '../../servers/grpc/socket-shortcuts.ts';
-import type { Unsent } from '../../servers/grpc/unsent.ts';
+} from '../grpc/http2/protocol.ts';
+import { type Outgoing, Sender } from '../grpc/sender.ts';
+import { readDirectly, writeDirectly } from '../grpc/socket-shortcuts.ts';
+import type { Unsent } from '../grpc/unsent.ts';
 
 const STREAM = 1;
 const SETTING_BYTES = 6;

@@ -1,8 +1,8 @@
 /** The handle of a node in a worker thread: requests are sent as messages, readings block until they are answered, and `owns` reads shared memory. */
 import { isObject } from '../../base/arguments.ts';
 import { compactBytes } from '../../base/bytes.ts';
-import { abortable } from '../../handle/abortable.ts';
-import { checkArguments } from '../../handle/checked-methods.ts';
+import { abortable } from '../../api/abortable.ts';
+import { checkArguments } from '../../api/checked-methods.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
@@ -11,11 +11,11 @@ import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
 import type { Ownership, ShardState } from '../../model/shard-map.ts';
-import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../handle/handle-arguments.ts';
-import { OutcomeUnknownError, StoppedError } from '../../handle/handle-errors.ts';
-import { type CallOptions, type Discovered, NodeHandle } from '../../handle/node-handle.ts';
-import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../../handle/node-requests.ts';
-import { callListener, callListenerSoon } from '../guarded-calls.ts';
+import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../api/handle-arguments.ts';
+import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
+import { type CallOptions, type Discovered, NodeHandle } from '../../api/node-handle.ts';
+import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../../api/node-requests.ts';
+import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { Answer, LastReadings, Question, ThreadMemory, ToThread } from './thread-messages.ts';

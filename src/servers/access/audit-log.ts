@@ -6,7 +6,7 @@ import { appendFile } from 'node:fs/promises';
 import type { Caller, Refusal } from '../../model/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import type { AuditRecord } from '../../handle/access-control.ts';
+import type { AuditRecord } from '../../api/access/access-control.ts';
 
 const KEPT = 1_000;
 /** Whoever is refused can ask again at once: beyond them only the number is written. */

@@ -1,7 +1,7 @@
 /** Passwords as the store keeps them: salted, and slow to try out. */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { BusyError } from '../../handle/kv-errors.ts';
+import { BusyError } from '../../api/kv/kv-errors.ts';
 
 interface Cost {
   readonly log2: number;

@@ -1,9 +1,9 @@
 /** Who may do what, by the users, roles and tokens in the store. One for all servers of a node. */
-import type { AccessControl, AuditRecord, Logins } from '../../handle/access-control.ts';
-import { NOBODY } from '../../handle/access-control.ts';
-import { NotLeaderError } from '../../handle/handle-errors.ts';
-import { changeAuth } from '../../handle/auth-store.ts';
-import type { StoreAccess } from '../../handle/store-access.ts';
+import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
+import { NOBODY } from '../../api/access/access-control.ts';
+import { NotLeaderError } from '../../api/handle-errors.ts';
+import { changeAuth } from '../../api/access/auth-store.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
 import {
   MANAGEMENT_ROLES,
   type Caller,

@@ -3,5 +3,5 @@ import { readFile } from 'node:fs/promises';
 
 /** `name` is a file name such as `page.js.gz`. */
 export function readBuiltPage(name: string): Promise<Buffer> {
-  return readFile(new URL(`../../console/page/${name}`, import.meta.url));
+  return readFile(new URL(`./page/${name}`, import.meta.url));
 }

@@ -1,15 +1,8 @@
 /** Reads who has which lock, election or job, with the time that is left, for one page of the console. */
 import { utf8 } from '../../base/bytes.ts';
-import { rangeOf } from '../../console/keys.ts';
-import {
-  type Place,
-  type Room,
-  roomsIn,
-  type RoomsMessage,
-  type ToldPlace,
-  type ToldRoom,
-} from '../../console/places.ts';
-import type { StoreAccess } from '../../handle/store-access.ts';
+import { rangeOf } from './view/keys.ts';
+import { type Place, type Room, roomsIn, type RoomsMessage, type ToldPlace, type ToldRoom } from './view/places.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
 import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
 import { ask, readKeys } from './store-reads.ts';
 

@@ -1,7 +1,7 @@
 /** Tells the page when keys have changed, so that it need not ask again and again. */
 import { utf8 } from '../../base/bytes.ts';
-import { rangeOf } from '../../console/keys.ts';
-import type { StoreAccess, StoreWatch } from '../../handle/store-access.ts';
+import { rangeOf } from './view/keys.ts';
+import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
 
 /** The page asks again then: proxies end requests that take a minute. */
 const WAIT_MS = 25_000;

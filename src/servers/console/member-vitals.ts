@@ -2,8 +2,8 @@
  * The vitals of the members that pages show. All pages share the answers and one budget of questions, so the cost grows neither with the cluster nor
  * with its readers. There is no timer: nothing is asked unless a page asks.
  */
-import { type ToldVitals, type Vitals, VITALS_NAMES_MAX, vitalsIn } from '../../console/vitals.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import { type ToldVitals, type Vitals, VITALS_NAMES_MAX, vitalsIn } from './view/vitals.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Member } from '../../model/member.ts';
 import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
 

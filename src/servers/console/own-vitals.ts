@@ -1,7 +1,7 @@
 /** The vitals of this node, read at the moment of the question. */
 import { statfs } from 'node:fs/promises';
-import type { Vitals } from '../../console/vitals.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { Vitals } from './view/vitals.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { settledWithin } from '../../io/with-timeout.ts';

@@ -2,9 +2,9 @@
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
-import type { AccessControl } from '../../handle/access-control.ts';
-import type { Asker, AskManagement } from '../../handle/local-calls.ts';
-import { callerOf } from '../../handle/passed-caller.ts';
+import type { AccessControl } from '../../api/access/access-control.ts';
+import type { Asker, AskManagement } from '../../api/local-calls.ts';
+import { callerOf } from '../../api/access/passed-caller.ts';
 import { isLoopbackAsker } from './asking-browser.ts';
 import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';

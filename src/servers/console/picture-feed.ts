@@ -2,8 +2,8 @@
  * Tells browsers how the cluster looks, and then what changes. What has changed is found once for all of them, and only while one is there: without a
  * browser this costs nothing.
  */
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import type { MapPart, MemberPart, NodePart, PictureMessage } from '../../console/messages.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { MapPart, MemberPart, NodePart, PictureMessage } from './view/messages.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './picture-parts.ts';

@@ -1,5 +1,5 @@
 /** Makes the parts of the console's messages from a view. Pure functions. */
-import type { MapPart, MemberPart, NodePart, SettingsPart } from '../../console/messages.ts';
+import type { MapPart, MemberPart, NodePart, SettingsPart } from './view/messages.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';

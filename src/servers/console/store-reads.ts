@@ -1,7 +1,7 @@
 /** Reads the store for the page. */
 import { utf8 } from '../../base/bytes.ts';
-import { type KeysMessage, rangeOf } from '../../console/keys.ts';
-import type { StoreAccess } from '../../handle/store-access.ts';
+import { type KeysMessage, rangeOf } from './view/keys.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
 import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
 import { PageProblem } from './page-problem.ts';

@@ -10,7 +10,7 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
 import type { Random } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { Discovered } from '../../handle/node-handle.ts';
+import type { Discovered } from '../../api/node-handle.ts';
 import { type AnnouncedEndpoints, Announcement, legacyReply } from './announcement.ts';
 import { keyOfLink, type MdnsInterface, type MdnsLink, type Reach } from './links.ts';
 import { type LinkChange, MdnsLinks } from './mdns-links.ts';

@@ -1,6 +1,6 @@
 /** Resolves the names of `--join` and reports the addresses to the node: at its start, and again whenever it has lost its cluster. */
 import type { Logger } from '../../model/ports/logger.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { TAG_ROLE } from '../../model/tags.ts';
 import { resolveJoin } from './resolve-join.ts';

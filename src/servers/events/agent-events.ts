@@ -2,16 +2,17 @@
  * Converts events of the node to those of a Serf agent, and collects bursts into batches. Scripts and RPC clients get the same batches; a listener
  * that subscribes late still gets the current batch. serf-wire.md 19.2.
  */
-import type { AgentEvent, AgentEventSource, MemberEventName } from '../../model/agent-event.ts';
+import type {
+  AgentEvent,
+  AgentEventSource,
+  AgentTiming,
+  CoalescerTiming,
+  MemberEventName,
+} from '../../model/agent-event.ts';
 import type { Member } from '../../model/member.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import { Coalescer, type CoalescerTiming } from './coalescer.ts';
+import { Coalescer } from './coalescer.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
-
-export interface AgentTiming {
-  readonly members: CoalescerTiming;
-  readonly users: CoalescerTiming;
-}
 
 /** Limits of a batch of user events: names, and events of one name. A full batch is delivered at once. */
 const NAMES_MAX = 1_024;

@@ -2,10 +2,7 @@
  * Timers of a batch of events. The first event starts a window, every event restarts a shorter timer; when either ends, the batch is delivered.
  * serf-wire.md 19.2.
  */
-export interface CoalescerTiming {
-  readonly windowMs: number;
-  readonly quietMs: number;
-}
+import type { CoalescerTiming } from '../../model/agent-event.ts';
 
 export class Coalescer {
   readonly #timing: CoalescerTiming;

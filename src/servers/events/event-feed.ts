@@ -1,7 +1,7 @@
 /** An async iterator over events of a node. */
 import type { NodeEvent } from '../../model/node-event.ts';
-import type { CallOptions, NodeHandle } from '../../handle/node-handle.ts';
-import { pulled } from './watch-iterator.ts';
+import type { CallOptions, NodeHandle } from '../../api/node-handle.ts';
+import { pulled } from '../../api/watch-iterator.ts';
 
 /** Events that are kept for a slow reader; then the oldest are dropped. */
 const WAITING_MAX = 10_000;

@@ -6,8 +6,8 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import type { AgentEvent, AgentEventSource } from '../../model/agent-event.ts';
 import type { Member } from '../../model/member.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import { type HandlerSpec, isWanted } from './handler-spec.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { type HandlerSpec, isWanted } from '../../model/handler-spec.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 

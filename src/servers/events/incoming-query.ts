@@ -2,8 +2,8 @@
 import { checkCall, textOrBytes } from '../../base/arguments.ts';
 import { utf8 } from '../../base/bytes.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import { RefusedError } from '../../handle/handle-errors.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import { RefusedError } from '../../api/handle-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 /** `respond` can be called once, before `deadline` (monotonic milliseconds, as `node.now()`). */
 export interface IncomingQuery {

@@ -1,5 +1,5 @@
 /** Turns the events of a node into records of its history: what an operator asks about afterwards, in sentences with their cause. */
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { NodeEvent } from '../../model/node-event.ts';

@@ -2,8 +2,8 @@
 import { Listeners } from '../../base/listeners.ts';
 import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import { timersOf } from '../../handle/timers-of.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { timersOf } from '../../api/timers-of.ts';
 import type { Timer, Timers } from '../../model/ports/timers.ts';
 
 export class NodeSource implements ClusterSource {

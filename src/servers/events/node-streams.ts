@@ -12,8 +12,8 @@ import type { NodeState } from '../../model/node-state.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { type IncomingQuery, incomingQuery } from './incoming-query.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import { timersOf } from '../../handle/timers-of.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { timersOf } from '../../api/timers-of.ts';
 
 /** Hot streams that never fail and complete when the node has stopped. Catch exceptions inside subscribers: rxjs rethrows them as uncaught. */
 export interface NodeStreams {

@@ -1,7 +1,7 @@
 /** Checks of node ids and addresses in requests. */
 import { type Endpoint, noEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
-import { InvalidRequestError } from './errors.ts';
+import { InvalidRequestError } from '../../api/management/errors.ts';
 
 /** The port of gossip when an address names none. */
 const GOSSIP_PORT = 7946;

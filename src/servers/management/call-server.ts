@@ -4,9 +4,9 @@
  */
 import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
-import { OPEN_ACCESS } from '../../handle/access-control.ts';
+import { OPEN_ACCESS } from '../../api/access/access-control.ts';
 import { type CallCount, CallCounts } from './call-counts.ts';
-import { SERVER_OPTIONS } from './grpc-options.ts';
+import { SERVER_OPTIONS } from '../../api/management/grpc-options.ts';
 import { addHealth } from './health.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
@@ -20,7 +20,7 @@ import {
   NODE_SERVICE,
   OPERATIONS_SERVICE,
   SECURITY_SERVICE,
-} from './protos.ts';
+} from '../../api/management/protos.ts';
 import { addReflection } from './reflection.ts';
 import { callerOf, type HandlerContext } from './rpc.ts';
 import type { ManagementServerOptions } from './server.ts';

@@ -5,7 +5,7 @@ import { nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/log.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
-import { NotOperationalError } from './errors.ts';
+import { NotOperationalError } from '../../api/management/errors.ts';
 
 export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';
 

@@ -1,5 +1,5 @@
 /** Notes in the history of the node what operators have asked it to change, and how that ended. */
-import type { AccessControl } from '../../handle/access-control.ts';
+import type { AccessControl } from '../../api/access/access-control.ts';
 import type { Caller } from '../../model/access.ts';
 import type { History } from '../../model/ports/history.ts';
 import { needOfMethod } from './method-rights.ts';

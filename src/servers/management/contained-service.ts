@@ -1,7 +1,7 @@
 /** Confines an unexpected error in a gRPC method, or in the encoding of its response, to that call. */
 import type { Server, ServiceDefinition, UntypedHandleCall, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
-import { INTERNAL_ERROR } from './status.ts';
+import { INTERNAL_ERROR } from '../../api/management/status.ts';
 
 /** The part of a server to which services are added. */
 export type ServiceHost = Pick<Server, 'addService'>;

@@ -1,13 +1,13 @@
 /** Requests of `funk.v1.Kv`, each checked for the keys that it reads and writes. */
-import { errorOfRefusal } from '../../handle/access-errors.ts';
-import { decide, refusalOf } from '../../handle/access-control.ts';
-import { needsOfKvRequest, needsOfResult } from '../../handle/key-needs.ts';
-import { type KvDone, ReplyGoneError } from '../../handle/kv-errors.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import { errorOfRefusal } from '../../api/access/access-errors.ts';
+import { decide, refusalOf } from '../../api/access/access-control.ts';
+import { needsOfKvRequest, needsOfResult } from '../../api/access/key-needs.ts';
+import { type KvDone, ReplyGoneError } from '../../api/kv/kv-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
 import type { KvRequest } from '../../model/kv.ts';
 import { indexOfSession, markedSession, type SessionOwner, withOwnSession } from './own-sessions.ts';
-import { KV_SERVICE } from './protos.ts';
+import { KV_SERVICE } from '../../api/management/protos.ts';
 import type { HandlerContext } from './rpc.ts';
 
 type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;

@@ -1,11 +1,11 @@
 /** grpc.health.v1: the server and its services are SERVING while the node is Operational. */
 import { type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { NodeState } from '../../model/node-state.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import { serviceDefinition } from './service-definition.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
-import { boundedDetails } from './status.ts';
+import { boundedDetails } from '../../api/management/status.ts';
 
 const HEALTH_SERVICE = 'grpc.health.v1.Health';
 /** The service name that stands for the whole server. */

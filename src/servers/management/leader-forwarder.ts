@@ -7,19 +7,24 @@ import { type Endpoint, formatEndpoint, grpcTarget, isLocalHost, parseEndpoint }
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
-import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../handle/handle-errors.ts';
-import { passedOn } from '../../handle/passed-caller.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
+import { passedOn } from '../../api/access/passed-caller.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { requireNodeId } from './arguments.ts';
-import { connected } from './channel-ready.ts';
-import { CallerGoneError, ForwardedRefusal, LeaderUnreachableError, NodeUnreachableError } from './errors.ts';
-import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline } from './grpc-options.ts';
+import { connected } from '../../api/management/channel-ready.ts';
+import {
+  CallerGoneError,
+  ForwardedRefusal,
+  LeaderUnreachableError,
+  NodeUnreachableError,
+} from '../../api/management/errors.ts';
+import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline } from '../../api/management/grpc-options.ts';
 import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
-import { FUNK_CODE_KEY } from './status.ts';
-import { type CallableMethod, type CallTerms, callUnary } from './unary-call.ts';
+import { FUNK_CODE_KEY } from '../../api/management/status.ts';
+import { type CallableMethod, type CallTerms, callUnary } from '../../api/management/unary-call.ts';
 
 /** For the connection. */
 const CONNECT_BOUND_MS = 2_000;

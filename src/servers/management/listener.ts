@@ -9,7 +9,7 @@ import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { atHttp2Opening } from '../../io/transport/http2-preface.ts';
 import { listenAt } from '../../io/transport/listen-at.ts';
-import { BindFailedError } from './errors.ts';
+import { BindFailedError } from '../../api/management/errors.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** Shortest time between two log lines about malformed connections. */

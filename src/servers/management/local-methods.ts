@@ -8,16 +8,16 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { errorOfRefusal } from '../../handle/access-errors.ts';
-import type { AccessControl } from '../../handle/access-control.ts';
-import type { LocalAnswer, LocalCall } from '../../handle/local-calls.ts';
+import { errorOfRefusal } from '../../api/access/access-errors.ts';
+import type { AccessControl } from '../../api/access/access-control.ts';
+import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { Caller } from '../../model/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { refusalOfMethod } from './method-rights.ts';
 import { callerOf } from './rpc.ts';
-import { isForeseen, statusResponse } from './status.ts';
+import { isForeseen, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
 type Method = handleUnaryCall<unknown, unknown>;

@@ -1,6 +1,6 @@
 /** The last shard maps of this node, so that a watcher that reconnects gets only the changes. */
 import type { ShardMap } from '../../model/shard-map.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 /** Enough for a rolling restart of a few nodes. Each map takes 100 kB with 10,000 shards. */
 export const MAPS_KEPT = 16;

@@ -2,7 +2,7 @@
 import { compilePattern, PATTERN_LENGTH_MAX } from '../../base/pattern.ts';
 import type { ListMembersRequest__Output } from '../../gen/funk/v1/ListMembersRequest.ts';
 import type { Member } from '../../gen/funk/v1/Member.ts';
-import { InvalidRequestError } from './errors.ts';
+import { InvalidRequestError } from '../../api/management/errors.ts';
 
 type Test = (text: string) => boolean;
 

@@ -6,8 +6,8 @@ import {
   type ServerInterceptor,
   ServerListenerBuilder,
 } from '@grpc/grpc-js';
-import { errorOfRefusal } from '../../handle/access-errors.ts';
-import { type AccessControl, decide } from '../../handle/access-control.ts';
+import { errorOfRefusal } from '../../api/access/access-errors.ts';
+import { type AccessControl, decide } from '../../api/access/access-control.ts';
 import type { Caller, ManagementRight, Need, Refusal } from '../../model/access.ts';
 import {
   KV_SERVICE,
@@ -16,8 +16,8 @@ import {
   NODE_SERVICE,
   OPERATIONS_SERVICE,
   SECURITY_SERVICE,
-} from './protos.ts';
-import { INTERNAL_ERROR, statusResponse } from './status.ts';
+} from '../../api/management/protos.ts';
+import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** `known`: any user or node of the cluster. `anybody`: also who has shown nothing. */

@@ -3,7 +3,7 @@
  * sessions can be guessed, and another user could spoil what is stored under one: a request that is tried again would get the reply to his.
  */
 import { createHmac } from 'node:crypto';
-import { SessionExpiredError } from '../../handle/kv-errors.ts';
+import { SessionExpiredError } from '../../api/kv/kv-errors.ts';
 import type { KvRequest } from '../../model/kv.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../wire/kv/limits.ts';
 

@@ -6,7 +6,7 @@ import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/g
 import type { PackageDefinition } from '@grpc/proto-loader';
 import { assert } from '../../base/assert.ts';
 import type { ServiceHost } from './contained-service.ts';
-import { INTERNAL_ERROR } from './status.ts';
+import { INTERNAL_ERROR } from '../../api/management/status.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /** The two versions have the same messages, so one implementation serves both. */

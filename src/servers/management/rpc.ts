@@ -11,25 +11,25 @@ import {
 import type { Caller } from '../../model/access.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { OutcomeUnknownError, StoppedError } from '../../handle/handle-errors.ts';
-import type { AccessControl } from '../../handle/access-control.ts';
-import { callerOf as callerFrom } from '../../handle/passed-caller.ts';
-import { abortable } from '../../handle/abortable.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import type { Securing } from '../../handle/securing.ts';
-import type { StoreAccess } from '../../handle/store-access.ts';
+import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
+import type { AccessControl } from '../../api/access/access-control.ts';
+import { callerOf as callerFrom } from '../../api/access/passed-caller.ts';
+import { abortable } from '../../api/abortable.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { Securing } from '../../api/securing.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import { provenBy } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { CallCounts } from './call-counts.ts';
 import { noteCommand } from './command-notes.ts';
-import { CallerGoneError, StreamLimitError } from './errors.ts';
+import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-rights.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
-import type { Protos } from './protos.ts';
-import { grpcStatus, INTERNAL_ERROR, isForeseen, statusResponse } from './status.ts';
+import type { Protos } from '../../api/management/protos.ts';
+import { grpcStatus, INTERNAL_ERROR, isForeseen, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** Metadata key: how often the call was forwarded. */

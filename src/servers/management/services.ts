@@ -51,7 +51,7 @@ import {
   NODE_SERVICE,
   OPERATIONS_SERVICE,
   SECURITY_SERVICE,
-} from './protos.ts';
+} from '../../api/management/protos.ts';
 import { CALL_BOUND_MS, type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
 export function clusterManagement(context: HandlerContext): UntypedServiceImplementation {

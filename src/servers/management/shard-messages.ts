@@ -7,7 +7,7 @@ import { selectorId, selectorText } from '../../model/node-selector.ts';
 import type { ShardPlanReport, ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
 import type { ShardRule, ShardSettings } from '../../model/shard-settings.ts';
 import { requireNodeId } from './arguments.ts';
-import { InvalidRequestError } from './errors.ts';
+import { InvalidRequestError } from '../../api/management/errors.ts';
 
 export function settingsMessage(settings: ShardSettings): SettingsMessage {
   return {

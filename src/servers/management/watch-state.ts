@@ -7,7 +7,7 @@ import type { WatchResponse } from '../../gen/funk/v1/WatchResponse.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
-import { shardMapDelta } from './map-delta.ts';
+import { shardMapDelta } from '../../api/management/map-delta.ts';
 import { memberMessages, shardMapMessage, statusMessage } from './node-messages.ts';
 import { settingsMessage } from './shard-messages.ts';
 

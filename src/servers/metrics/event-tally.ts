@@ -1,7 +1,7 @@
 /** Metrics that are computed from events: time in each state, number of state changes, duration of reshardings, and flapping members. */
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeState } from '../../model/node-state.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { Histogram } from '../../base/histogram.ts';
 
 /** A member that fails and is back within this time is flapping (the same value as in Serf). */

@@ -1,5 +1,5 @@
 /** The responses of the HTTP endpoint by path, as pure functions. */
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemClock } from '../../io/system-clock.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';

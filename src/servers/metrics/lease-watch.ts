@@ -1,5 +1,5 @@
 /** Tells a node that has had no lease for so long that its process should be replaced. */
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 export class LeaseWatch {
   readonly #handle: NodeHandle;

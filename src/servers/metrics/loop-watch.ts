@@ -2,7 +2,7 @@
  * Detects a node loop that hangs. Gossip wakes the loop several times a second, so its counter must change between checks. Checks are counted, not
  * seconds, so that a suspended process gets a chance to catch up.
  */
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 const LOOK_EVERY_MS = 2_500;
 const LOOKS_WITHOUT_A_TURN_MAX = 4;

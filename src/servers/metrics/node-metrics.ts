@@ -1,6 +1,6 @@
 /** All metrics of a node. Nothing is sampled in the background: each scrape takes one snapshot of the node. */
 import { present } from '../../base/assert.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { EventTally } from './event-tally.ts';

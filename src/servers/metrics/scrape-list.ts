@@ -3,7 +3,7 @@
  * continue.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import { isGone, type ScrapeTarget, scrapeTargets } from './service-discovery.ts';
 
 const SAVE_EVERY_MS = 5_000;

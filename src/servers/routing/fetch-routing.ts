@@ -8,9 +8,9 @@ import { addForwardedFor, endToEnd, flatHeaders, pairsOf, reasonPhrase } from '.
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
-import { RequestTrace } from './request-trace.ts';
-import { RouteAbandonedError, RouteError } from './route-error.ts';
-import { servedHeaders } from './route-headers.ts';
+import { RequestTrace } from '../../api/routing/request-trace.ts';
+import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
+import { servedHeaders } from '../../api/routing/route-headers.ts';
 import type { Here } from './shard-router.ts';
 
 interface FetchCall {

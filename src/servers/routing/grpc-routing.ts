@@ -8,11 +8,11 @@ import {
   type ServiceDefinition,
 } from '@grpc/grpc-js';
 import { callback, checkCall, fields, InvalidArgumentError } from '../../base/arguments.ts';
-import { checkArguments } from '../../handle/checked-methods.ts';
+import { checkArguments } from '../../api/checked-methods.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { OwnerSessions } from './owner-sessions.ts';
-import { HEADER_EPOCH, HEADER_SHARD } from './route-headers.ts';
+import { HEADER_EPOCH, HEADER_SHARD } from '../../api/routing/route-headers.ts';
 import { type GrpcRoute, RoutedCall } from './routed-call.ts';
 import { GRPC_ARGUMENTS } from './routing-arguments.ts';
 import type { ShardRouter } from './shard-router.ts';

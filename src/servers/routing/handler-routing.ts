@@ -7,9 +7,9 @@ import { endToEnd, flatHeaders, formatHead, pairsOf, reasonPhrase } from './http
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
-import { RequestTrace } from './request-trace.ts';
-import { RouteAbandonedError, RouteError } from './route-error.ts';
-import { servedHeaders } from './route-headers.ts';
+import { RequestTrace } from '../../api/routing/request-trace.ts';
+import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
+import { servedHeaders } from '../../api/routing/route-headers.ts';
 
 interface Exchange {
   readonly request: IncomingMessage;

@@ -1,6 +1,6 @@
 /** HTTP responses for requests that a router refuses. */
-import { refusalHeaders, type RouteError } from './route-error.ts';
-import type { RouteReason } from './route-headers.ts';
+import { refusalHeaders, type RouteError } from '../../api/routing/route-error.ts';
+import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 export interface HttpRefusal {
   readonly status: number;

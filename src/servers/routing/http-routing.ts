@@ -2,7 +2,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { checkCall } from '../../base/arguments.ts';
-import { checkArguments } from '../../handle/checked-methods.ts';
+import { checkArguments } from '../../api/checked-methods.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
@@ -10,8 +10,8 @@ import type { HeaderValues } from './http-headers.ts';
 import { statusOfRefusal } from './http-refusal.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { askOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
-import { type Away, synchronous } from './route-decision.ts';
-import { isForAnotherNode, RouteAbandonedError } from './route-error.ts';
+import { type Away, synchronous } from '../../api/routing/route-decision.ts';
+import { isForAnotherNode, RouteAbandonedError } from '../../api/routing/route-error.ts';
 import {
   HEADER_HOPS,
   HEADER_MAP,
@@ -20,8 +20,8 @@ import {
   type HeaderReader,
   readRouteAnswer,
   readRouteRequest,
-} from './route-headers.ts';
-import { httpEnd, pathOf, RequestTrace } from './request-trace.ts';
+} from '../../api/routing/route-headers.ts';
+import { httpEnd, pathOf, RequestTrace } from '../../api/routing/request-trace.ts';
 import { HTTP_ARGUMENTS, HTTP_OPTIONS } from './routing-arguments.ts';
 import {
   type Here,

@@ -3,7 +3,7 @@ import { Agent as PlainAgent } from 'node:http';
 import { Agent as TlsAgent, type RequestOptions } from 'node:https';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { GRACE_MS } from './owner-connections.ts';
-import { RouteError } from './route-error.ts';
+import { RouteError } from '../../api/routing/route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /** Shorter than the 5 s after which Node's servers close an idle connection, so that no request is sent into a closing one. */

@@ -14,9 +14,9 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
 import type { OwnerAgents } from './owner-agents.ts';
 import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
-import type { Away } from './route-decision.ts';
-import { RouteAbandonedError, RouteError } from './route-error.ts';
-import type { RouteReason } from './route-headers.ts';
+import type { Away } from '../../api/routing/route-decision.ts';
+import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
+import type { RouteReason } from '../../api/routing/route-headers.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
 
 export interface OwnerRequest {

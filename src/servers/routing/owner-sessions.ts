@@ -7,8 +7,8 @@ import type { ClientHttp2Session } from 'node:http2';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { GRACE_MS, REDIAL_MS } from './owner-connections.ts';
 import { OwnerSession } from './owner-session.ts';
-import type { Away } from './route-decision.ts';
-import { RouteError } from './route-error.ts';
+import type { Away } from '../../api/routing/route-decision.ts';
+import { RouteError } from '../../api/routing/route-error.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
 
 /** The longest pause before an owner that did not answer is dialled again; pauses double. */

@@ -1,6 +1,6 @@
 /** Encodes a body again that a parser such as `express.json()` has read, so that the same parser on the owner gets the same value. */
 import type { IncomingMessage } from 'node:http';
-import { RouteError } from './route-error.ts';
+import { RouteError } from '../../api/routing/route-error.ts';
 
 export interface EncodedBody {
   /** Not compressed. */

@@ -4,7 +4,7 @@
  */
 import { DestinationTroubles } from '../../model/destination-troubles.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/routing-report.ts';
-import type { RouteReason } from './route-headers.ts';
+import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 const REPORT_MS = 1_000;
 /** Rows of one report: destinations times methods. Beyond this, methods are counted as {@link OTHER}. */

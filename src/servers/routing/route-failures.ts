@@ -2,7 +2,7 @@
 import { ContainedFailures, type ReportFailure } from '../../model/contained-failures.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { RouteCounts } from './route-counts.ts';
-import { RouteError } from './route-error.ts';
+import { RouteError } from '../../api/routing/route-error.ts';
 
 /** No method throws, even if `onError` does. */
 export class RouteFailures {

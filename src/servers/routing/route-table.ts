@@ -7,7 +7,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 export interface RouteTableEvents {
   /** A waiting request may have an owner now. */

@@ -16,11 +16,11 @@ import {
 } from '@grpc/grpc-js';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
-import { grpcEnd, grpcRequest } from './grpc-trace.ts';
+import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
 import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
-import { type Away, synchronous } from './route-decision.ts';
-import { isForAnotherNode, RouteAbandonedError, RouteError, refusalHeaders } from './route-error.ts';
+import { type Away, synchronous } from '../../api/routing/route-decision.ts';
+import { isForAnotherNode, RouteAbandonedError, RouteError, refusalHeaders } from '../../api/routing/route-error.ts';
 import {
   HEADER_EPOCH,
   HEADER_HOPS,
@@ -32,8 +32,8 @@ import {
   readRouteRequest,
   type RouteReason,
   type RouteRequest,
-} from './route-headers.ts';
-import { RequestTrace } from './request-trace.ts';
+} from '../../api/routing/route-headers.ts';
+import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { type Here, repeated, repeatPauseMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
 
 /** A routed method. */

@@ -12,16 +12,14 @@ import {
   recordOf,
   signal,
   text,
-  yesOrNo,
 } from '../../base/arguments.ts';
-import type { MethodChecks } from '../../handle/checked-methods.ts';
-import { count, number, signalOptions } from '../../handle/shared-checks.ts';
+import type { MethodChecks } from '../../api/checked-methods.ts';
+import { count, number, signalOptions } from '../../api/shared-checks.ts';
 import type { GrpcRouting } from './grpc-routing.ts';
 import type { HttpRouting } from './http-routing.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 const object: Check = fields({});
-const source: Check = fields({ picture: callback, subscribe: callback });
 const shards: Check = kind(
   'shard numbers in an array or a Set',
   (value) => typeof value === 'object' && value !== null && Symbol.iterator in value,
@@ -41,23 +39,6 @@ export const ROUTER: ArgumentChecks = {
     hopsMax: optional(count),
     onError: optional(callback),
   }),
-};
-
-const clientOptions: ArgumentChecks = {
-  source,
-  endpoint: text,
-  zone: optional(text),
-  redirect: optional(yesOrNo),
-  queuedMax: optional(count),
-  patienceMs: optional(finiteMilliseconds),
-};
-export const SHARD_CALLS: ArgumentChecks = {
-  options: fields({ ...clientOptions, credentials: object, shardOf: optional(recordOf(callback)) }),
-};
-export const SHARD_FETCH: ArgumentChecks = { options: fields({ ...clientOptions, fetch: optional(callback) }) };
-export const CLUSTER_SCHEME: ArgumentChecks = {
-  source,
-  options: optional(fields({ authority: optional(text), zone: optional(text) })),
 };
 
 export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {

@@ -3,19 +3,19 @@
  * `http-routing.ts` forward them.
  */
 import { checkCall } from '../../base/arguments.ts';
-import { checkArguments } from '../../handle/checked-methods.ts';
+import { checkArguments } from '../../api/checked-methods.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import { ShardKeyError } from '../../model/shard-functions.ts';
 import type { Ownership } from '../../model/shard-map.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
-import { RequestQueue } from './request-queue.ts';
-import { HOPS_MAX, type RouteReason } from './route-headers.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { RequestQueue } from '../../api/routing/request-queue.ts';
+import { HOPS_MAX, type RouteReason } from '../../api/routing/route-headers.ts';
 import type { OwnerTls } from './owner-connections.ts';
-import type { RequestTrace, TracedOwner, WaitCause } from './request-trace.ts';
+import type { RequestTrace, TracedOwner, WaitCause } from '../../api/routing/request-trace.ts';
 import { RouteCounts } from './route-counts.ts';
-import { type Away, decideRoute, type RouteFacts, type RouteQuestion } from './route-decision.ts';
-import { RouteAbandonedError, RouteError } from './route-error.ts';
+import { type Away, decideRoute, type RouteFacts, type RouteQuestion } from '../../api/routing/route-decision.ts';
+import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import { RouteFailures } from './route-failures.ts';
 import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';

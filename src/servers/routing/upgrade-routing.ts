@@ -10,8 +10,8 @@ import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
 import { GRACE_MS } from './owner-connections.ts';
 import type { OwnerAnswer } from './owner-exchange.ts';
-import { RequestTrace } from './request-trace.ts';
-import { RouteAbandonedError, RouteError } from './route-error.ts';
+import { RequestTrace } from '../../api/routing/request-trace.ts';
+import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 
 export interface UpgradeHost extends HttpHost {
   /** Functions that close the tunnelled connections. */

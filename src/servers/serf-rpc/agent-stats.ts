@@ -1,6 +1,6 @@
 /** The values that `serf info` prints, under Serf's names. serf-wire.md 20.3. */
 import { availableParallelism, cpus } from 'node:os';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 
 /** Names of Go that differ from those of Node.js. */
 const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };

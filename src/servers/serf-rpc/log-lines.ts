@@ -3,7 +3,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { AgentEvent } from '../../model/agent-event.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
-import { printable } from '../../model/printed-text.ts';
+import { printable } from '../../model/text/printed-text.ts';
 
 /** The same number as in a Serf agent. */
 const LINES_MAX = 512;

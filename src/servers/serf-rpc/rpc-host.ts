@@ -1,7 +1,7 @@
 /** State that all sessions of the server share. */
 import type { AgentEventSource } from '../../model/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
 import type { LogLines } from './log-lines.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';

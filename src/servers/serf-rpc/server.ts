@@ -2,7 +2,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import type { AgentEventSource } from '../../model/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import type { NodeHandle } from '../../handle/node-handle.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
 import { RpcBindError } from './errors.ts';
 import type { LogLines } from './log-lines.ts';

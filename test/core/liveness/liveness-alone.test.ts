@@ -4,8 +4,8 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { LivenessSettingsError } from '../../../src/core/liveness/errors.ts';
-import { LivenessChecker } from '../../../src/node/liveness-checker.ts';
-import { LivenessEndpoint } from '../../../src/node/liveness-endpoint.ts';
+import { LivenessChecker } from '../../../src/node/library/liveness-checker.ts';
+import { LivenessEndpoint } from '../../../src/node/library/liveness-endpoint.ts';
 import { until } from '../../peers/peer.ts';
 
 /** What clusterfunk's endpoint does: two bytes of any packet go back. */

@@ -1,7 +1,7 @@
 /** Requests for every method of the management port, generated from the protobuf definitions. */
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../../src/gen/definitions.ts';
-import { loadProtos } from '../../../src/servers/management/protos.ts';
+import { loadProtos } from '../../../src/api/management/protos.ts';
 import type { AwkwardValues } from '../awkward-values.ts';
 
 export interface ProtoMethod {

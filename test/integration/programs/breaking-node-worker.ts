@@ -1,7 +1,7 @@
 /** The body of a node's thread, with an error that nobody catches, when the node gets a tag of the name `break`, and a turn that fails, when it is told of found nodes. */
 import { parentPort } from 'node:worker_threads';
 import { Peers } from '../../../src/core/cluster/peers/peers.ts';
-import type { RequestInput } from '../../../src/handle/node-requests.ts';
+import type { RequestInput } from '../../../src/api/node-requests.ts';
 import '../../../src/node/node-worker.ts';
 import type { ToThread } from '../../../src/node/thread/thread-messages.ts';
 

@@ -12,7 +12,7 @@ import { createAuthority, issueCertificate, newDomain, newKeyPair } from '../../
 import { writeCredential } from '../../../src/io/tls/credential-file.ts';
 import { IdentityFolder, type KeptIdentity } from '../../../src/io/tls/identity-folder.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { keepRound } from '../../../src/node/secure-rounds.ts';
+import { keepRound } from '../../../src/node/security/secure-rounds.ts';
 import { skipOnWindows, skipUnderWine } from '../../tools/platform-needs.ts';
 
 const NOBODY = 65_534;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
-import type { EtcdAnswer, EtcdInput } from '../../../src/core/etcd/messages.ts';
+import type { EtcdAnswer, EtcdInput } from '../../../src/core/etcd-backend/messages.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { EtcdLink } from '../../../src/io/transport/etcd-link.ts';
 import { until } from '../../peers/peer.ts';

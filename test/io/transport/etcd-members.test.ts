@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { credentials } from '@grpc/grpc-js';
-import type { EtcdAnswer } from '../../../src/core/etcd/messages.ts';
+import type { EtcdAnswer } from '../../../src/core/etcd-backend/messages.ts';
 import { EtcdMembers } from '../../../src/io/transport/etcd-members.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 

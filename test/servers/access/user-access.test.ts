@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
-import { decide } from '../../../src/handle/access-control.ts';
+import { decide } from '../../../src/api/access/access-control.ts';
 import type { Caller, Need } from '../../../src/model/access.ts';
 import type { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';

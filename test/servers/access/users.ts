@@ -5,7 +5,7 @@ import type { Caller } from '../../../src/model/access.ts';
 import type { AuthChange, KeyPermission } from '../../../src/model/auth.ts';
 import type { StoreAnswer } from '../../../src/model/store-request.ts';
 import { UserAccess, type UserAccessOptions } from '../../../src/servers/access/user-access.ts';
-import { MemoryStore } from '../etcd/memory-store.ts';
+import { MemoryStore } from '../etcd-api/memory-store.ts';
 
 /** As the store keeps a password, but quick to try out. */
 function cheapHash(password: string): string {

@@ -4,8 +4,8 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { describe, it } from 'node:test';
 import { nodeStreams } from '../../../src/servers/events/node-streams.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
-import { NodeGossip } from '../../../src/node/node-gossip.ts';
-import { RefusedError } from '../../../src/handle/handle-errors.ts';
+import { NodeGossip } from '../../../src/node/library/node-gossip.ts';
+import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 
 const STOPPED: NodeEvent = { kind: 'stopped', reason: 'asked to', exitCode: 0 };

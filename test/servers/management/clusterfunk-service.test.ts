@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { Client, credentials, Metadata, type ServiceDefinition, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { NotLeaderError, RefusedError } from '../../../src/handle/handle-errors.ts';
+import { NotLeaderError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMemberId, fakeView } from '../../fake-node-handle.ts';
 import { CONTRACT } from './clusterfunk-contract.ts';
 import { type ClusterOfTwo, clusterOfTwo, serve, type ServedNode } from './cluster-of-two.ts';

@@ -1,6 +1,6 @@
 /** A store that has only users, roles and tokens, and no cluster. */
 import { Auth } from '../../../src/core/kv/auth.ts';
-import type { StoreAccess, StoreWatch } from '../../../src/handle/store-access.ts';
+import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthChange, AuthView } from '../../../src/model/auth.ts';
 import type { StoreAnswer, StoreRequest } from '../../../src/model/store-request.ts';
 

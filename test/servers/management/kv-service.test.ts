@@ -5,13 +5,13 @@ import { after, before, describe, it } from 'node:test';
 import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { CallRefusedError, connectKv, type KvClient } from '../../../src/client.ts';
-import { OutcomeUnknownError } from '../../../src/handle/handle-errors.ts';
-import { BusyError } from '../../../src/handle/kv-errors.ts';
-import { loadProtos } from '../../../src/servers/management/protos.ts';
-import { FUNK_CODE_KEY } from '../../../src/servers/management/status.ts';
+import { OutcomeUnknownError } from '../../../src/api/handle-errors.ts';
+import { BusyError } from '../../../src/api/kv/kv-errors.ts';
+import { loadProtos } from '../../../src/api/management/protos.ts';
+import { FUNK_CODE_KEY } from '../../../src/api/management/status.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { serve, type ServedNode } from './cluster-of-two.ts';
-import { again, run } from './funkctl-program.ts';
+import { again, run } from '../../cmd/funkctl-program.ts';
 import type { Ended } from '../../tools/hosted-program.ts';
 
 const NOTHING = new Uint8Array();

@@ -1,8 +1,8 @@
 /** The methods of the management port, asked from inside the node. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OPEN_ACCESS } from '../../../src/handle/access-control.ts';
-import type { LocalAnswer } from '../../../src/handle/local-calls.ts';
+import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
+import type { LocalAnswer } from '../../../src/api/local-calls.ts';
 import type { Need } from '../../../src/model/access.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

@@ -12,10 +12,10 @@ import {
   UnreachableError,
   type WatchChange,
 } from '../../../src/client.ts';
-import { loadProtos } from '../../../src/servers/management/protos.ts';
+import { loadProtos } from '../../../src/api/management/protos.ts';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
-import { JoinFailedError, OutcomeUnknownError, RefusedError } from '../../../src/handle/handle-errors.ts';
+import { JoinFailedError, OutcomeUnknownError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMember, fakeMemberId, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from './cluster-of-two.ts';
 

@@ -1,7 +1,7 @@
 /** Sessions that are bound to a user work at any log index: a restored cluster starts at more than 10^12. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { SessionExpiredError } from '../../../src/handle/kv-errors.ts';
+import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import { markedSession, withOwnSession } from '../../../src/servers/management/own-sessions.ts';
 
 const keys = [new Uint8Array(32).fill(1)];

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CallRefusedError, connectManagement, type ManagementClient } from '../../../src/client.ts';
-import { RefusedError } from '../../../src/handle/handle-errors.ts';
+import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { clusterOfTwo, type ServedNode } from './cluster-of-two.ts';
 
 async function connected<T>(node: ServedNode, work: (client: ManagementClient) => Promise<T>): Promise<T> {

@@ -15,7 +15,7 @@ import {
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import { connectManagement } from '../../../src/client.ts';
-import { BindFailedError } from '../../../src/servers/management/errors.ts';
+import { BindFailedError } from '../../../src/api/management/errors.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../peers/peer.ts';

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CreateTokenRequest } from '../../../src/gen/funk/v1/CreateTokenRequest.ts';
 import type { AuthView } from '../../../src/model/auth.ts';
-import { readAuth } from '../../../src/handle/auth-store.ts';
-import { RefusedError } from '../../../src/handle/handle-errors.ts';
+import { readAuth } from '../../../src/api/access/auth-store.ts';
+import { RefusedError } from '../../../src/api/handle-errors.ts';
 import { fingerprintOf, isRightSecret, parseToken } from '../../../src/io/tls/token-text.ts';
-import { InvalidRequestError } from '../../../src/servers/management/errors.ts';
+import { InvalidRequestError } from '../../../src/api/management/errors.ts';
 import { createToken, listTokens, revokeTokens } from '../../../src/servers/management/handlers/security/tokens.ts';
 import type { HandlerContext, UnaryCall } from '../../../src/servers/management/rpc.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { FakeStoreAccess } from '../etcd/fake-store-access.ts';
+import { FakeStoreAccess } from '../etcd-api/fake-store-access.ts';
 
 const HOUR_MS = 3_600_000;
 const EMPTY = { nodeRole: '', user: '', roles: [], lastsMs: 0, isForOneUse: false };

@@ -7,7 +7,7 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import type { Ended } from '../../tools/hosted-program.ts';
 import { Users } from '../access/users.ts';
 import { type ServedNode, serve } from './cluster-of-two.ts';
-import { again } from './funkctl-program.ts';
+import { again } from '../../cmd/funkctl-program.ts';
 
 const users = new Users();
 let node: ServedNode;

@@ -2,7 +2,7 @@ import { Metadata, status as Status } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import * as headers from '../../../src/servers/routing/route-headers.ts';
+import * as headers from '../../../src/api/routing/route-headers.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';
 import { type Echo, type Said, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';

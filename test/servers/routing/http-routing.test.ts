@@ -14,7 +14,7 @@ import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { Ownership } from '../../../src/model/shard-map.ts';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routing/http-routing.ts';
-import * as headers from '../../../src/servers/routing/route-headers.ts';
+import * as headers from '../../../src/api/routing/route-headers.ts';
 import { ShardRouter, type ShardRouterOptions } from '../../../src/servers/routing/shard-router.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';

@@ -8,7 +8,7 @@ import { afterEach, describe, it } from 'node:test';
 import { text } from 'node:stream/consumers';
 import { HttpRouting } from '../../../src/servers/routing/http-routing.ts';
 import type { OwnerTls, OwnerTlsSettings } from '../../../src/servers/routing/owner-connections.ts';
-import * as headers from '../../../src/servers/routing/route-headers.ts';
+import * as headers from '../../../src/api/routing/route-headers.ts';
 import { ShardRouter } from '../../../src/servers/routing/shard-router.ts';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY, STRANGE_AUTHORITY } from './certificates.ts';
 import { FakeCluster } from './fake-cluster.ts';

@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import { AgentEvents } from '../../../src/servers/events/agent-events.ts';
-import type { CoalescerTiming } from '../../../src/servers/events/coalescer.ts';
+import type { CoalescerTiming } from '../../../src/model/agent-event.ts';
 import type { GossipOutcome, GossipRequest } from '../../../src/model/gossip-request.ts';
 import type { Member } from '../../../src/model/member.ts';
 import { LogLines } from '../../../src/servers/serf-rpc/log-lines.ts';

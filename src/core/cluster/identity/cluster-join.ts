@@ -1,8 +1,8 @@
 /** Carries out what {@link ClusterIdentity} decides: creating, joining and abandoning a cluster. Each waits until the disk has recorded it. */
 import { assert, present, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { EtcdLogConfig } from '../../etcd/config.ts';
-import { EtcdLog } from '../../etcd/etcd.ts';
+import type { EtcdLogConfig } from '../../etcd-backend/config.ts';
+import { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
 import type { AbandonedCluster } from '../../../model/abandoned-cluster.ts';
 import { formatEndpoint, parseEndpoint } from '../../../model/endpoint.ts';
 import { type ClusterId, type MemberId, nodeIdOf } from '../../../model/ids.ts';

@@ -2,7 +2,7 @@
 import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId } from '../../../model/ids.ts';
 import type { Conflict } from './cluster-identity.ts';
-import { shellWord } from '../../../model/printed-text.ts';
+import { shellWord } from '../../../model/text/printed-text.ts';
 
 interface Own {
   readonly ours: ClusterId;

@@ -2,7 +2,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { RaftStats } from '../../../model/node-stats.ts';
-import type { EtcdLogEffect } from '../../etcd/messages.ts';
+import type { EtcdLogEffect } from '../../etcd-backend/messages.ts';
 import type { RaftEffect, RaftInput, RaftReadings } from '../../raft/messages.ts';
 
 export type ConsensusEffect = RaftEffect | EtcdLogEffect;

@@ -13,7 +13,7 @@ import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from './consensus.ts';
-import { shellOperand } from '../../../model/printed-text.ts';
+import { shellOperand } from '../../../model/text/printed-text.ts';
 
 /** Nodes that a refusal names. */
 const NAMED_MAX = 5;

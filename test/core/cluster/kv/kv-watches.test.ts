@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../../src/base/bytes.ts';
-import type { StoreWatch } from '../../../../src/handle/store-access.ts';
+import type { StoreWatch } from '../../../../src/api/store-access.ts';
 import type { KvRequest } from '../../../../src/model/kv.ts';
 import type { WatchOutcome } from '../../../../src/model/store-request.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';

@@ -1,7 +1,7 @@
 /** clusterpb ConfirmShardMap: the acknowledgement of a proposed shard map. Never forwarded: the sender knows the leader. */
 import type { ConfirmShardMapRequest__Output } from '../../../../gen/clusterpb/ConfirmShardMapRequest.ts';
 import type { ConfirmShardMapResponse } from '../../../../gen/clusterpb/ConfirmShardMapResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
 import { requireNodeId } from '../../arguments.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 

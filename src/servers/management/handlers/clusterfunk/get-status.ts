@@ -3,9 +3,9 @@ import type { GetStatusRequest__Output } from '../../../../gen/managepb/GetStatu
 import type { GetStatusResponse, GetStatusResponse__Output } from '../../../../gen/managepb/GetStatusResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
 import { aliveCount, raftStates } from '../../clusterfunk-messages.ts';
-import { NotOperationalError } from '../../errors.ts';
+import { NotOperationalError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
-import { isForeseen, managepbError } from '../../status.ts';
+import { isForeseen, managepbError } from '../../../../api/management/status.ts';
 
 export async function getStatus(
   context: HandlerContext,

@@ -2,7 +2,7 @@
 import type { ListShardsRequest__Output } from '../../../../gen/managepb/ListShardsRequest.ts';
 import type { ListShardsResponse } from '../../../../gen/managepb/ListShardsResponse.ts';
 import { NOT_OPERATIONAL, requireOperational, shardInfos } from '../../clusterfunk-messages.ts';
-import { NotOperationalError } from '../../errors.ts';
+import { NotOperationalError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 import { orRefusal } from './refusal.ts';
 

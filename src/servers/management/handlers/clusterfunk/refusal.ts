@@ -1,7 +1,7 @@
 /** clusterfunk's services report errors in a field of the answer, not as a gRPC status. */
 import type { Error as ManagepbError } from '../../../../gen/managepb/Error.ts';
 import { type HandlerContext, reportUnforeseen, type UnaryCall } from '../../rpc.ts';
-import { managepbError } from '../../status.ts';
+import { managepbError } from '../../../../api/management/status.ts';
 
 export interface Refusal {
   readonly nodeId: string;

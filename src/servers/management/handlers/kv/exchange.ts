@@ -7,19 +7,19 @@ import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest__Output } from '../../../../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse } from '../../../../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
-import { BusyError } from '../../../../handle/kv-errors.ts';
+import { BusyError } from '../../../../api/kv/kv-errors.ts';
 import type { Caller } from '../../../../model/access.ts';
-import { errorAnswer, answerOf } from '../../kv-replies.ts';
-import { requestOf } from '../../kv-requests.ts';
+import { errorAnswer, answerOf } from '../../../../api/management/kv-replies.ts';
+import { requestOf } from '../../../../api/management/kv-requests.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { askKv } from '../../guarded-kv.ts';
 import { whileAllowed } from '../../method-rights.ts';
-import { INTERNAL_ERROR, statusResponse } from '../../status.ts';
+import { INTERNAL_ERROR, statusResponse } from '../../../../api/management/status.ts';
 import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
 import { contained } from '../../../../model/contained-failures.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { KvOperationResult } from '../../../../gen/funk/v1/KvOperationResult.ts';
-import { REQUEST_BYTES_MAX } from '../../grpc-options.ts';
+import { REQUEST_BYTES_MAX } from '../../../../api/management/grpc-options.ts';
 
 const METHOD = 'funk.v1.Kv/Exchange';
 /** The most unanswered requests of one stream. */

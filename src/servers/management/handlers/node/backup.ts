@@ -4,7 +4,7 @@ import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { BackupRequest__Output } from '../../../../gen/funk/v1/BackupRequest.ts';
 import type { BackupResponse } from '../../../../gen/funk/v1/BackupResponse.ts';
 import { encodeBackup } from '../../../../wire/raft/backup-file.ts';
-import { StreamLimitError } from '../../errors.ts';
+import { StreamLimitError } from '../../../../api/management/errors.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
 /** A caller that reads nothing for this long is disconnected: its copy of the state stays in memory meanwhile. */

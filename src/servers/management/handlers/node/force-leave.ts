@@ -1,8 +1,8 @@
 /** funk.v1 ForceLeave: a failed member is declared to have left. Any node answers, in any state. */
 import type { ForceLeaveRequest__Output } from '../../../../gen/funk/v1/ForceLeaveRequest.ts';
 import type { ForceLeaveResponse } from '../../../../gen/funk/v1/ForceLeaveResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 export async function forceLeave(

@@ -2,8 +2,8 @@
 import type { ManageKeysRequest__Output } from '../../../../gen/funk/v1/ManageKeysRequest.ts';
 import type { ManageKeysResponse } from '../../../../gen/funk/v1/ManageKeysResponse.ts';
 import type { KeyOperation } from '../../../../model/gossip-request.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 /** Members answer within the time of a Serf query: 13 s for a thousand members in the slowest profile. */

@@ -2,7 +2,7 @@
 import type { OwnsRequest__Output } from '../../../../gen/funk/v1/OwnsRequest.ts';
 import type { OwnsResponse } from '../../../../gen/funk/v1/OwnsResponse.ts';
 import type { ShardId } from '../../../../model/ids.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 export function owns(context: HandlerContext, call: UnaryCall<OwnsRequest__Output>): OwnsResponse {

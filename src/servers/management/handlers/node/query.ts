@@ -3,7 +3,7 @@ import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { QueryRequest__Output } from '../../../../gen/funk/v1/QueryRequest.ts';
 import type { QueryResponse } from '../../../../gen/funk/v1/QueryResponse.ts';
 import type { QueryParameters } from '../../../../model/gossip-request.ts';
-import { askQuery } from '../../../../handle/query-call.ts';
+import { askQuery } from '../../../../api/query-call.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
 /** A query has few answers, and each is small: they are written as they come, whether the client reads or not. */

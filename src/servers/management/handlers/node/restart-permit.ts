@@ -4,7 +4,7 @@ import type { GiveRestartPermitResponse } from '../../../../gen/funk/v1/GiveRest
 import type { TakeRestartPermitRequest__Output } from '../../../../gen/funk/v1/TakeRestartPermitRequest.ts';
 import type { TakeRestartPermitResponse } from '../../../../gen/funk/v1/TakeRestartPermitResponse.ts';
 import { requireNodeId } from '../../arguments.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import { atLeader } from '../../leader-forwarder.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 

@@ -1,8 +1,8 @@
 /** funk.v1 RoundTrip: the round-trip time between two members, estimated from their network coordinates. */
 import type { RoundTripRequest__Output } from '../../../../gen/funk/v1/RoundTripRequest.ts';
 import type { RoundTripResponse } from '../../../../gen/funk/v1/RoundTripResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 export async function roundTrip(

@@ -1,7 +1,7 @@
 /** funk.v1 SendEvent: a user event to every member. Any node answers, in any state. */
 import type { SendEventRequest__Output } from '../../../../gen/funk/v1/SendEventRequest.ts';
 import type { SendEventResponse } from '../../../../gen/funk/v1/SendEventResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 export async function sendEvent(

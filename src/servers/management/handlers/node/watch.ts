@@ -6,12 +6,12 @@ import type { handleServerStreamingCall, ServerWritableStream } from '@grpc/grpc
 import type { WatchRequest__Output } from '../../../../gen/funk/v1/WatchRequest.ts';
 import type { WatchResponse } from '../../../../gen/funk/v1/WatchResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
-import { StoppedError } from '../../../../handle/handle-errors.ts';
-import { StreamLimitError } from '../../errors.ts';
+import { StoppedError } from '../../../../api/handle-errors.ts';
+import { StreamLimitError } from '../../../../api/management/errors.ts';
 import { whileAllowed } from '../../method-rights.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
-import { statusResponse } from '../../status.ts';
+import { statusResponse } from '../../../../api/management/status.ts';
 import { WatchState, type MapFormat } from '../../watch-state.ts';
 import { contained } from '../../../../model/contained-failures.ts';
 

@@ -1,7 +1,7 @@
 /** funk.v1 ReadEvents: what this node has seen happen. */
 import type { ReadEventsRequest__Output } from '../../../../gen/funk/v1/ReadEventsRequest.ts';
 import type { ReadEventsResponse } from '../../../../gen/funk/v1/ReadEventsResponse.ts';
-import { toldEvents } from '../../../../handle/told-events.ts';
+import { toldEvents } from '../../../../api/told-events.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 

@@ -1,7 +1,7 @@
 /** funk.v1 Reload: a node reads its settings, keys and certificates again. */
 import type { ReloadRequest__Output } from '../../../../gen/funk/v1/ReloadRequest.ts';
 import type { ReloadResponse } from '../../../../gen/funk/v1/ReloadResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
 import { atNode } from '../../leader-forwarder.ts';
 import { CALL_BOUND_MS, type UnaryHandler } from '../../rpc.ts';
 

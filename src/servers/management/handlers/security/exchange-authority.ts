@@ -1,9 +1,9 @@
 /** funk.v1 ExchangeAuthority: another certificate authority takes the place of the present one, phase after phase, while the cluster runs. */
 import type { ExchangeAuthorityRequest__Output } from '../../../../gen/funk/v1/ExchangeAuthorityRequest.ts';
 import type { ExchangeAuthorityResponse } from '../../../../gen/funk/v1/ExchangeAuthorityResponse.ts';
-import { changeAuth, readAuth } from '../../../../handle/auth-store.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import type { StoreAccess } from '../../../../handle/store-access.ts';
+import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import type { StoreAccess } from '../../../../api/store-access.ts';
 import { createAuthority } from '../../../../io/tls/authority.ts';
 import { exchangeProgress } from '../../../../io/tls/authority-exchange.ts';
 import type { CertificateIssuer } from '../../../../io/tls/certificate-issuer.ts';

@@ -1,7 +1,7 @@
 /** funk.v1 FinishSecuring: all nodes of a running cluster refuse connections without TLS from then on, and everybody needs a credential. */
 import type { FinishSecuringRequest__Output } from '../../../../gen/funk/v1/FinishSecuringRequest.ts';
 import type { FinishSecuringResponse } from '../../../../gen/funk/v1/FinishSecuringResponse.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 export async function finishSecuring(

@@ -4,9 +4,9 @@
  */
 import type { IssueCertificateRequest__Output } from '../../../../gen/funk/v1/IssueCertificateRequest.ts';
 import type { IssueCertificateResponse } from '../../../../gen/funk/v1/IssueCertificateResponse.ts';
-import { changeAuth, readAuth } from '../../../../handle/auth-store.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import type { StoreAccess } from '../../../../handle/store-access.ts';
+import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import type { StoreAccess } from '../../../../api/store-access.ts';
 import { issueCertificate as sign } from '../../../../io/tls/authority.ts';
 import type { CertificateIssuer } from '../../../../io/tls/certificate-issuer.ts';
 import { authorityText } from '../../../../io/tls/identity-folder.ts';
@@ -17,8 +17,8 @@ import { type AccessToken, type AuthUser, isOfUser } from '../../../../model/aut
 import { type Identity, mayBe } from '../../../../model/identity.ts';
 import { type ClusterId, isNodeId } from '../../../../model/ids.ts';
 import { removedText } from '../../../../model/removal.ts';
-import { BadTokenError, InvalidRequestError } from '../../errors.ts';
-import { SECURITY_SERVICE } from '../../protos.ts';
+import { BadTokenError, InvalidRequestError } from '../../../../api/management/errors.ts';
+import { SECURITY_SERVICE } from '../../../../api/management/protos.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 type Request = IssueCertificateRequest__Output;

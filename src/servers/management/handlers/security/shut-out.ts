@@ -1,5 +1,5 @@
 /** The certificate of a node that was removed counts for nothing, on every port of the cluster; that of a node that is taken back counts again. */
-import { changeAuth, readAuth } from '../../../../handle/auth-store.ts';
+import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { Removal } from '../../../../model/removal.ts';
 import type { HandlerContext } from '../../rpc.ts';

@@ -6,15 +6,15 @@ import type { ListTokensResponse } from '../../../../gen/funk/v1/ListTokensRespo
 import type { RevokeTokensRequest__Output } from '../../../../gen/funk/v1/RevokeTokensRequest.ts';
 import type { RevokeTokensResponse } from '../../../../gen/funk/v1/RevokeTokensResponse.ts';
 import type { Token } from '../../../../gen/funk/v1/Token.ts';
-import { changeAuth, readAuth } from '../../../../handle/auth-store.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import type { StoreAccess } from '../../../../handle/store-access.ts';
+import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import type { StoreAccess } from '../../../../api/store-access.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
 import { newToken } from '../../../../io/tls/token-text.ts';
 import type { TlsIdentity } from '../../../../io/tls/tls-identity.ts';
 import type { AccessToken, AuthView } from '../../../../model/auth.ts';
 import type { NodeKind } from '../../../../model/node-state.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 import { addUser, grantRoles } from './users.ts';
 

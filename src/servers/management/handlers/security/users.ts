@@ -4,18 +4,18 @@ import type { ChangeRoleRequest__Output } from '../../../../gen/funk/v1/ChangeRo
 import type { ChangeUserRequest__Output } from '../../../../gen/funk/v1/ChangeUserRequest.ts';
 import type { ListUsersRequest__Output } from '../../../../gen/funk/v1/ListUsersRequest.ts';
 import type { ListUsersResponse } from '../../../../gen/funk/v1/ListUsersResponse.ts';
-import { changeAuth, readAuth } from '../../../../handle/auth-store.ts';
-import { RefusedError } from '../../../../handle/handle-errors.ts';
-import type { StoreAccess } from '../../../../handle/store-access.ts';
+import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
+import { RefusedError } from '../../../../api/handle-errors.ts';
+import type { StoreAccess } from '../../../../api/store-access.ts';
 import { MANAGEMENT_ROLES } from '../../../../model/access.ts';
 import type { AuthChange, AuthView } from '../../../../model/auth.ts';
 import type { KeyRange } from '../../../../model/kv.ts';
 import { prefixRange } from '../../../../model/prefix-range.ts';
 import { AUTH_ERRORS } from '../../../../wire/kv/auth-errors.ts';
-import { InvalidRequestError } from '../../errors.ts';
+import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 import { keysText } from './keys-text.ts';
-import { shellOperand } from '../../../../model/printed-text.ts';
+import { shellOperand } from '../../../../model/text/printed-text.ts';
 
 const NAME_BYTES_MAX = 128;
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);

@@ -1,0 +1,181 @@
+/** Arguments of the key-value store as applications give them, with text or bytes and optional fields; their checks; and their complete form. */
+import {
+  anything,
+  type ArgumentChecks,
+  bytes,
+  type Check,
+  either,
+  fields,
+  isObject,
+  isText,
+  kinds,
+  listOf,
+  milliseconds,
+  oneOf,
+  optional,
+  signal,
+  textOrBytes,
+  yesOrNo,
+} from '../../base/arguments.ts';
+import { count } from '../shared-checks.ts';
+import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
+import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv.ts';
+import { prefixRange } from '../../model/prefix-range.ts';
+
+/** A key or a value; text is UTF-8. */
+export type KvBytes = string | Uint8Array;
+
+/** One key; all keys with a `prefix`; or all from `key` up to, and without, `end`. */
+export type KvKeys = KvBytes | { readonly prefix: KvBytes } | { readonly key: KvBytes; readonly end: KvBytes };
+
+/** One key when `rangeEnd` is not given; else all from `key` up to, and without, `rangeEnd`. */
+interface KeysInput {
+  readonly key: KvBytes;
+  readonly rangeEnd?: KvBytes;
+}
+
+/** An operation of a transaction. `prevKv`: return the former value, too. */
+export type KvOperationInput =
+  | { readonly kind: 'put'; readonly key: KvBytes; readonly value: KvBytes; readonly prevKv?: boolean }
+  | ({ readonly kind: 'delete'; readonly prevKv?: boolean } & KeysInput)
+  | ({
+      readonly kind: 'range';
+      readonly limit?: number;
+      readonly keysOnly?: boolean;
+      readonly countOnly?: boolean;
+    } & KeysInput);
+
+/** A condition of a transaction. A missing key has revisions and version 0, and its value equals nothing. */
+export type KvCompareInput = { readonly key: KvBytes; readonly relation: KvRelation } & (
+  | { readonly target: 'version' | 'createRevision' | 'modRevision'; readonly operand: Revision }
+  | { readonly target: 'value'; readonly operand: KvBytes }
+);
+
+export type KvMutationInput =
+  | Exclude<KvOperationInput, { kind: 'range' }>
+  | {
+      readonly kind: 'txn';
+      readonly compares: readonly KvCompareInput[];
+      readonly success: readonly KvOperationInput[];
+      readonly failure?: readonly KvOperationInput[];
+    };
+
+// Checks.
+
+const isBytes = (value: unknown): boolean => value instanceof Uint8Array;
+
+interface KvChecks {
+  readonly compares: Check;
+  readonly operations: Check;
+  readonly mutation: Check;
+  readonly query: ArgumentChecks;
+}
+
+/** `part` checks keys and values; `rest` wraps the checks of fields that have a default. */
+function checksOf(part: Check, rest: (check: Check) => Check): KvChecks {
+  const flag = rest(yesOrNo);
+  const range = { key: part, rangeEnd: rest(part) };
+  const query = { ...range, limit: rest(count), keysOnly: flag, countOnly: flag };
+  const put = fields({ key: part, value: part, prevKv: flag });
+  const remove = fields({ ...range, prevKv: flag });
+  const comparison = fields({
+    key: part,
+    relation: oneOf('equal', 'notEqual', 'less', 'greater'),
+    target: oneOf('version', 'createRevision', 'modRevision', 'value'),
+  });
+  const compares = listOf((value, name) => {
+    comparison(value, name);
+    const { target, operand } = value as KvCompareInput;
+    (target === 'value' ? part : count)(operand, `${name}.operand`);
+  });
+  const operations = listOf(kinds({ put, delete: remove, range: fields(query) }));
+  const txn = fields({ compares, success: operations, failure: rest(operations) });
+  return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query };
+}
+
+const given: KvChecks = checksOf(textOrBytes, optional);
+const complete: KvChecks = checksOf(bytes, (check) => check);
+
+/** A request in its complete form. */
+export const kvRequest: Check = kinds({
+  mutate: fields({
+    mutation: complete.mutation,
+    session: optional(fields({ session: count, seq: count, ackedBelow: count })),
+  }),
+  read: fields({ query: fields(complete.query), consistency: oneOf('linearizable', 'stale') }),
+  openSession: fields({}),
+  closeSession: fields({ session: count }),
+});
+
+const callOptions: ArgumentChecks = { timeoutMs: optional(milliseconds), signal: optional(signal) };
+const readOptions: ArgumentChecks = { ...callOptions, consistency: optional(oneOf('linearizable', 'stale')) };
+const options: Check = optional(fields(callOptions));
+const keys: Check = either(
+  'text, bytes, { prefix } or { key, end }',
+  [isText, textOrBytes],
+  [isBytes, textOrBytes],
+  [(value) => isObject(value) && 'prefix' in value, fields({ prefix: textOrBytes })],
+  [isObject, fields({ key: textOrBytes, end: textOrBytes })],
+);
+const expected: Check = either(
+  'text, bytes, { modRevision } or undefined',
+  [(value) => value === undefined, anything],
+  [isText, textOrBytes],
+  [isBytes, textOrBytes],
+  [isObject, fields({ modRevision: count })],
+);
+
+/** The arguments of `KvClient`, by method. */
+export const KV_ARGUMENTS: Readonly<
+  Record<'put' | 'get' | 'range' | 'delete' | 'compareAndSet' | 'txn' | 'mutate', ArgumentChecks>
+> = {
+  put: { key: textOrBytes, value: textOrBytes, options },
+  get: { key: textOrBytes, options: optional(fields(readOptions)) },
+  range: { keys, options: optional(fields({ ...readOptions, limit: optional(count), keysOnly: optional(yesOrNo) })) },
+  delete: { keys, options },
+  compareAndSet: { key: textOrBytes, expected, value: textOrBytes, options },
+  txn: { compares: given.compares, success: given.operations, failure: optional(given.operations), options },
+  mutate: { mutation: given.mutation, options },
+};
+
+// The complete form.
+
+/** Returns a copy: a request may be sent, or retried, long after the call that passed it. */
+export function bytesOf(part: KvBytes): Uint8Array {
+  return toOwnBytes(part);
+}
+
+export function rangeOf(wanted: KvKeys): KeyRange {
+  if (typeof wanted === 'string' || wanted instanceof Uint8Array)
+    return { key: bytesOf(wanted), rangeEnd: EMPTY_BYTES };
+  if ('end' in wanted) return { key: bytesOf(wanted.key), rangeEnd: bytesOf(wanted.end) };
+  return prefixRange(bytesOf(wanted.prefix));
+}
+
+export function mutationOf(mutation: KvMutationInput): KvMutation {
+  if (mutation.kind !== 'txn') return operationOf(mutation) as KvMutation;
+  const { compares, success, failure = [] } = mutation;
+  return {
+    kind: 'txn',
+    compares: compares.map(compareOf),
+    success: success.map(operationOf),
+    failure: failure.map(operationOf),
+  };
+}
+
+function operationOf(operation: KvOperationInput): KvOperation {
+  const key = bytesOf(operation.key);
+  if (operation.kind === 'put')
+    return { kind: 'put', key, value: bytesOf(operation.value), prevKv: operation.prevKv ?? false };
+  const rangeEnd = bytesOf(operation.rangeEnd ?? EMPTY_BYTES);
+  if (operation.kind === 'delete') return { kind: 'delete', key, rangeEnd, prevKv: operation.prevKv ?? false };
+  const { limit = 0, keysOnly = false, countOnly = false } = operation;
+  return { kind: 'range', key, rangeEnd, limit, keysOnly, countOnly };
+}
+
+function compareOf(compare: KvCompareInput): KvCompare {
+  const { relation, target } = compare;
+  const key = bytesOf(compare.key);
+  if (target === 'value') return { key, relation, target, operand: bytesOf(compare.operand) };
+  return { key, relation, target, operand: compare.operand };
+}

@@ -1,0 +1,406 @@
+/**
+ * A client of the key-value store that retries by itself. Writes take effect once: each carries the number of a session, by which the cluster recognizes
+ * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
+ */
+import { callback, checkCall, optional } from '../../base/arguments.ts';
+import { abortable, withTimeLimit } from '../abortable.ts';
+import { checkArguments } from '../checked-methods.ts';
+import { assert } from '../../base/assert.ts';
+import { FunkError } from '../../base/errors.ts';
+import type {
+  KeyValue,
+  KvCompare,
+  KvConsistency,
+  KvMutation,
+  KvOperation,
+  KvRequest,
+  KvResult,
+  Revision,
+} from '../../model/kv.ts';
+import { OutcomeUnknownError } from '../handle-errors.ts';
+import {
+  KV_ARGUMENTS,
+  type KvBytes,
+  type KvCompareInput,
+  type KvKeys,
+  type KvMutationInput,
+  type KvOperationInput,
+  mutationOf,
+  rangeOf,
+} from './kv-arguments.ts';
+import { entryOf, type KvOperationResult, type KvText, resultOf } from './kv-entries.ts';
+import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
+import type { NodeHandle } from '../node-handle.ts';
+import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
+import { SystemRandom } from '../../io/system-random.ts';
+import type { Timers } from '../../model/ports/timers.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
+import { timersOf } from '../timers-of.ts';
+
+export interface KvTryOptions {
+  /** The timeout of this attempt, in milliseconds. */
+  readonly timeoutMs: number;
+  /**
+   * How long the node may wait for a leader, in milliseconds. It is less than `timeoutMs`, so that the response arrives
+   * in time.
+   */
+  readonly leaderWaitMs: number;
+  /** Aborts the call, which then rejects with the reason of the signal. */
+  readonly signal?: AbortSignal;
+}
+
+/** Sends a request once. Rejects with an error that has a `code`: OutcomeUnknownError or TimedOutError after `timeoutMs`. */
+export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
+
+/** Sends requests to a node in this process. */
+export function askHandle(handle: () => NodeHandle): KvAsk {
+  return async (request, { timeoutMs, leaderWaitMs, signal }) => {
+    const node = handle();
+    const answer = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
+    const late = (): Error => new OutcomeUnknownError('the node did not respond in time');
+    return await withTimeLimit(answer, timeoutMs, late, undefined, timersOf(node));
+  };
+}
+
+export interface KvCallOptions {
+  /** The timeout for all attempts together, in milliseconds. Default: 10,000. */
+  readonly timeoutMs?: number;
+  /** Aborts the call, which then rejects with the reason of the signal. A write may still take effect. */
+  readonly signal?: AbortSignal;
+}
+
+export interface KvReadOptions extends KvCallOptions {
+  /**
+   * How current the result must be. A `linearizable` read sees every completed write; a `stale` read returns the local
+   * state immediately. Default: `linearizable`.
+   */
+  readonly consistency?: KvConsistency;
+}
+
+export interface KvRangeOptions extends KvReadOptions {
+  /** The maximum number of keys to return. Default: no limit. */
+  readonly limit?: number;
+  /** Returns the keys without their values. Default: false. */
+  readonly keysOnly?: boolean;
+}
+
+export interface KvRangeAnswer {
+  readonly revision: Revision;
+  readonly kvs: readonly (KeyValue & KvText)[];
+  /** There are more than `limit`. */
+  readonly more: boolean;
+  /** The number of all keys in the range. */
+  readonly count: number;
+}
+
+export interface KvTxnAnswer {
+  readonly revision: Revision;
+  /** Whether all comparisons held. */
+  readonly succeeded: boolean;
+  readonly results: readonly (KvResult & KvOperationResult)[];
+}
+
+/** Errors of requests that are in no log: they may be sent again. */
+const CERTAINLY_NOT: ReadonlySet<string> = new Set(['FUNK_NO_LEADER', 'FUNK_BUSY']);
+/** Errors after which a write may have taken effect. Within a session it may be sent again. */
+const UNCERTAIN: ReadonlySet<string> = new Set(['FUNK_OUTCOME_UNKNOWN', 'FUNK_TIMED_OUT', 'FUNK_UNREACHABLE']);
+/** Errors of the store, which knows the earlier attempts of its sessions. Other refusals say nothing about these. */
+const SETTLED: ReadonlySet<string> = new Set([
+  'FUNK_STORE_FULL',
+  'FUNK_INVALID_KV_REQUEST',
+  'FUNK_SESSION_MISUSED',
+  'FUNK_REPLY_GONE',
+]);
+const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
+const TIMEOUT_MS = 10_000;
+/** For one attempt: longer than a node waits for a leader. */
+const TRY_MS = 5_000;
+/** For closing a session. One that stays open expires by itself. */
+const CLOSE_MS = 1_000;
+const TIMER_STEP_MS = 50;
+/** The longest timer that Node has. */
+const TIMER_MS_MAX = 0x7fff_ffff;
+/** The part of an attempt's time in which the node may wait for a leader. The rest is for its answer to arrive. */
+const LEADER_WAIT_PART = 0.5;
+const FIRST_PAUSE_MS = 5;
+const LONGEST_PAUSE_MS = 500;
+
+/**
+ * Every call rejects with an error that has a `code` and says whether anything changed; with OutcomeUnknownError when time is up and a write may
+ * have taken effect; or with the reason of an aborted signal.
+ */
+export class KvClient implements AsyncDisposable {
+  static {
+    checkArguments(KvClient, { rejecting: KV_ARGUMENTS, throwing: {} });
+  }
+
+  readonly #ask: KvAsk;
+  readonly #end: () => void;
+  readonly #timers: () => Timers;
+  readonly #sessions: Lanes = new Lanes();
+  readonly #random: SystemRandom = new SystemRandom();
+
+  constructor(ask: KvAsk, end: () => void = () => undefined, timers: () => Timers = () => SYSTEM_TIMERS) {
+    checkCall({ ask: callback, end: optional(callback) }, ask, end);
+    this.#ask = ask;
+    this.#end = end;
+    this.#timers = timers;
+  }
+
+  /** Resolves with the revision of the write and the former entry. */
+  async put(
+    key: KvBytes,
+    value: KvBytes,
+    options?: KvCallOptions,
+  ): Promise<{ readonly revision: Revision; readonly prev: (KeyValue & KvText) | undefined }> {
+    const { revision, result } = await this.#mutate(mutationOf({ kind: 'put', key, value, prevKv: true }), options);
+    assert(result.kind === 'put', 'a put is answered as one');
+    return { revision, prev: result.prev && entryOf(result.prev) };
+  }
+
+  /** The entry, with its value as bytes (`value`) and as text (`text`); undefined when the key does not exist. */
+  async get(key: KvBytes, options?: KvReadOptions): Promise<(KeyValue & KvText) | undefined> {
+    const { kvs } = await this.range(key, options);
+    return kvs[0];
+  }
+
+  async range(keys: KvKeys, options: KvRangeOptions = {}): Promise<KvRangeAnswer> {
+    const { limit = 0, keysOnly = false, consistency = 'linearizable' } = options;
+    const query = { ...rangeOf(keys), limit, keysOnly, countOnly: false };
+    const { revision, result } = await this.#read({ kind: 'read', query, consistency }, options);
+    assert(result.kind === 'range', 'a range is answered as one');
+    return { revision, kvs: result.kvs.map(entryOf), more: result.more, count: result.count };
+  }
+
+  /** Resolves with the number of deleted keys. */
+  async delete(
+    keys: KvKeys,
+    options?: KvCallOptions,
+  ): Promise<{ readonly revision: Revision; readonly deleted: number }> {
+    const { revision, result } = await this.#mutate({ kind: 'delete', ...rangeOf(keys), prevKv: false }, options);
+    assert(result.kind === 'delete', 'a delete is answered as one');
+    return { revision, deleted: result.deleted };
+  }
+
+  /**
+   * Writes `value` if the key has the expected value, the expected `modRevision`, or does not exist (undefined). Otherwise it resolves with
+   * `succeeded` false and the current entry.
+   */
+  async compareAndSet(
+    key: KvBytes,
+    expected: KvBytes | { readonly modRevision: Revision } | undefined,
+    value: KvBytes,
+    options?: KvCallOptions,
+  ): Promise<{
+    readonly revision: Revision;
+    readonly succeeded: boolean;
+    readonly current: (KeyValue & KvText) | undefined;
+  }> {
+    const { revision, succeeded, results } = await this.txn(
+      [comparison(key, expected)],
+      [{ kind: 'put', key, value }],
+      [{ kind: 'range', key }],
+      options,
+    );
+    const [result] = results;
+    return { revision, succeeded, current: result?.kind === 'range' ? result.kvs[0] : undefined };
+  }
+
+  /** Performs `success` if all `compares` hold, else `failure`: atomically, under one revision. */
+  async txn(
+    compares: readonly (KvCompare | KvCompareInput)[],
+    success: readonly (KvOperation | KvOperationInput)[],
+    failure: readonly (KvOperation | KvOperationInput)[] = [],
+    options?: KvCallOptions,
+  ): Promise<KvTxnAnswer> {
+    const { revision, result } = await this.#mutate(mutationOf({ kind: 'txn', compares, success, failure }), options);
+    assert(result.kind === 'txn', 'a transaction is answered as one');
+    return { revision, succeeded: result.succeeded, results: result.results.map(resultOf) };
+  }
+
+  /** Any write. It takes effect once, however often it is sent. */
+  async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
+    const done = await this.#mutate(mutationOf(mutation), options);
+    // The result is copied because a node in this thread keeps the original for the session.
+    const { result } = done;
+    if (result.kind !== 'txn') return { ...done, result: resultOf(result) };
+    return { ...done, result: { ...result, results: result.results.map(resultOf) } };
+  }
+
+  /** Closes its sessions, best effort; the others expire after an hour. */
+  async close(): Promise<void> {
+    for (const lane of this.#sessions.all) {
+      const session = await lane.opened();
+      if (session === undefined) continue;
+      await this.#ask({ kind: 'closeSession', session }, tryWithin(CLOSE_MS)).catch(() => undefined);
+    }
+    this.#end();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #mutate(mutation: KvMutation, options: KvCallOptions = {}): Promise<KvDone> {
+    const deadline = new Deadline(options, this.#timers());
+    const taken = this.#sessions.take();
+    const ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
+    try {
+      return await this.#mutateIn(ticket, mutation, deadline);
+    } finally {
+      this.#sessions.release(ticket);
+    }
+  }
+
+  async #waitFor(taken: Promise<Ticket>, deadline: Deadline): Promise<Ticket> {
+    try {
+      return await deadline.within(
+        taken,
+        () => new BusyError('earlier writes of this client are still waiting for responses'),
+      );
+    } catch (error) {
+      void taken.then((ticket) => this.#sessions.release(ticket));
+      throw error;
+    }
+  }
+
+  async #mutateIn(ticket: Ticket, mutation: KvMutation, deadline: Deadline): Promise<KvDone> {
+    // Whether an earlier attempt may have taken effect.
+    let isUncertain = false;
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+      const tried = await this.#tryIn(ticket, mutation, deadline);
+      if (tried.kind === 'done') return tried.done;
+      const { error } = tried;
+      if (tried.kind === 'failed') {
+        if (!isUncertain || SETTLED.has(codeOf(error))) throw error;
+        deadline.signal?.throwIfAborted();
+        const refusal = error instanceof Error ? error.message : String(error);
+        throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${UNKNOWN}`, { cause: error });
+      }
+      if (tried.kind === 'expired' && isUncertain)
+        throw new OutcomeUnknownError('the session ended before it was known whether the write took effect', {
+          cause: error,
+        });
+      if (tried.kind === 'uncertain') isUncertain = true;
+      await this.#pause(pauseMs, deadline, isUncertain, error);
+    }
+  }
+
+  async #tryIn({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<Tried> {
+    let session: number;
+    try {
+      session = lane.known ?? (await this.#openSession(lane, deadline));
+    } catch (error) {
+      deadline.signal?.throwIfAborted();
+      // Without a session the write has not been sent.
+      return { kind: CERTAINLY_NOT.has(codeOf(error)) || UNCERTAIN.has(codeOf(error)) ? 'notDone' : 'failed', error };
+    }
+    try {
+      const mark = { session, seq, ackedBelow: lane.ackedBelow };
+      return { kind: 'done', done: await this.#try({ kind: 'mutate', mutation, session: mark }, deadline) };
+    } catch (error) {
+      const code = codeOf(error);
+      if (code === 'FUNK_SESSION_EXPIRED') {
+        await lane.forget(session);
+        return { kind: 'expired', error };
+      }
+      if (CERTAINLY_NOT.has(code)) return { kind: 'notDone', error };
+      return { kind: UNCERTAIN.has(code) ? 'uncertain' : 'failed', error };
+    }
+  }
+
+  async #read(request: KvRequest, options: KvCallOptions): Promise<KvDone> {
+    const deadline = new Deadline(options, this.#timers());
+    let refusal: unknown;
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+      try {
+        return await this.#try(request, deadline);
+      } catch (error) {
+        const code = codeOf(error);
+        if (CERTAINLY_NOT.has(code)) refusal = error;
+        else if (!UNCERTAIN.has(code)) throw error;
+        // A refusal with a reason says more than a timeout of the last attempt.
+        await this.#pause(pauseMs, deadline, false, refusal ?? error);
+      }
+    }
+  }
+
+  #try(request: KvRequest, deadline: Deadline): Promise<KvDone> {
+    deadline.signal?.throwIfAborted();
+    return this.#ask(request, { ...tryWithin(deadline.tryMs), ...(deadline.signal && { signal: deadline.signal }) });
+  }
+
+  /** Throws `cause` when there is no time for another attempt. */
+  async #pause(ms: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
+    deadline.signal?.throwIfAborted();
+    const pauseMs = ms * (0.5 + this.#random.next());
+    if (deadline.leftMs <= pauseMs) {
+      if (isUncertain) throw new OutcomeUnknownError(`timed out; ${UNKNOWN}`, { cause });
+      throw cause;
+    }
+    await abortable<void>(deadline.signal, (resolve) => {
+      const timer = this.#timers().after(pauseMs, resolve);
+      return () => timer.cancel();
+    });
+  }
+
+  /** Shared by all requests that wait for it, each within its own time. A session that was opened twice takes up a place until it expires. */
+  async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
+    const opening = lane.session(async () => {
+      const { result } = await this.#ask({ kind: 'openSession' }, tryWithin(deadline.tryMs));
+      assert(result.kind === 'session', 'a session is answered as one');
+      return result.session;
+    });
+    return await deadline.within(
+      opening,
+      () => new NoLeaderError('no session was opened in time; nothing was written'),
+    );
+  }
+}
+
+type Tried =
+  | { readonly kind: 'done'; readonly done: KvDone }
+  /** `notDone`: certainly in no log; `expired`: this attempt is not, but an earlier one may be. */
+  | { readonly kind: 'notDone' | 'expired' | 'uncertain' | 'failed'; readonly error: unknown };
+
+/** The node must answer before the client gives up. */
+function tryWithin(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
+  return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_PART) };
+}
+
+class Deadline {
+  readonly signal: AbortSignal | undefined;
+  readonly #at: number;
+  readonly #timers: Timers;
+
+  constructor({ timeoutMs = TIMEOUT_MS, signal }: KvCallOptions, timers: Timers) {
+    this.#timers = timers;
+    this.#at = timers.now() + timeoutMs;
+    this.signal = signal;
+  }
+
+  get leftMs(): number {
+    return this.#at - this.#timers.now();
+  }
+
+  /** Time for one attempt, in whole steps: Node handles timers of equal length together. */
+  get tryMs(): number {
+    return Math.min(TRY_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
+  }
+
+  /** Rejects with `late()` when time is up first, or with the reason of the signal; the work goes on. */
+  within<T>(work: Promise<T>, late: () => Error): Promise<T> {
+    return withTimeLimit(work, Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)), late, this.signal, this.#timers);
+  }
+}
+
+function codeOf(error: unknown): string {
+  return error instanceof FunkError ? error.code : '';
+}
+
+function comparison(key: KvBytes, expected: KvBytes | { readonly modRevision: Revision } | undefined): KvCompareInput {
+  if (expected === undefined) return { key, target: 'createRevision', relation: 'equal', operand: 0 };
+  if (typeof expected === 'string' || expected instanceof Uint8Array)
+    return { key, target: 'value', relation: 'equal', operand: expected };
+  return { key, target: 'modRevision', relation: 'equal', operand: expected.modRevision };
+}

@@ -1,0 +1,58 @@
+/** Entries of the key-value store as applications get them: copies of the store's bytes, readable as text, too. */
+import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/bytes.ts';
+import type { KeyValue, KvResult } from '../../model/kv.ts';
+
+/** Invalid UTF-8 becomes U+FFFD. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** Beside the bytes of a {@link KeyValue}. */
+export interface KvText {
+  /** `value` as UTF-8 text. */
+  readonly text: string;
+  /** `key` as UTF-8 text. */
+  readonly keyText: string;
+}
+
+/** The result of an operation of a transaction. */
+export type KvOperationResult =
+  | { readonly kind: 'put'; readonly prev: (KeyValue & KvText) | undefined }
+  | { readonly kind: 'delete'; readonly deleted: number; readonly prevs: readonly (KeyValue & KvText)[] }
+  /** `count`: number of all keys in the range, whatever the limit. */
+  | {
+      readonly kind: 'range';
+      readonly kvs: readonly (KeyValue & KvText)[];
+      readonly more: boolean;
+      readonly count: number;
+    };
+
+export function entryOf(kv: KeyValue): KeyValue & KvText {
+  return Object.defineProperties({ ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) }, TEXTS) as KeyValue &
+    KvText;
+}
+
+/** Getters, so that text is decoded on demand and is not enumerated, compared or printed. */
+const TEXTS: PropertyDescriptorMap = {
+  text: {
+    get(this: KeyValue): string {
+      return decoder.decode(this.value);
+    },
+  },
+  keyText: {
+    get(this: KeyValue): string {
+      return decoder.decode(this.key);
+    },
+  },
+};
+
+export function resultOf(result: KvResult): KvOperationResult {
+  switch (result.kind) {
+    case 'put':
+      return { ...result, prev: result.prev && entryOf(result.prev) };
+    case 'delete':
+      return { ...result, prevs: result.prevs.map(entryOf) };
+    default:
+      assert(result.kind === 'range', 'a transaction holds puts, deletes and ranges');
+      return { ...result, kvs: result.kvs.map(entryOf) };
+  }
+}

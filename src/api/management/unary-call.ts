@@ -1,0 +1,44 @@
+/** A gRPC call with one answer, as a promise. */
+import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { abortable } from '../abortable.ts';
+
+/** The half of a method definition that a caller needs. */
+export interface CallableMethod<Request, Response> {
+  readonly path: string;
+  readonly requestSerialize: (request: Request) => Buffer;
+  readonly responseDeserialize: (bytes: Buffer) => Response;
+}
+
+export interface CallTerms {
+  readonly deadline: Date;
+  readonly signal: AbortSignal | undefined;
+  readonly metadata?: Metadata;
+  /** What the promise rejects with. */
+  readonly errorOf: (error: ServiceError) => Error;
+}
+
+/** Aborting cancels the call and rejects with the reason of the signal; the request may still take effect. */
+export function callUnary<Request, Response>(
+  client: Client,
+  { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
+  request: Request,
+  { deadline, signal, metadata = new Metadata(), errorOf }: CallTerms,
+): Promise<Response> {
+  return abortable(signal, (resolve, reject) => {
+    const onAnswer = (error: ServiceError | null, response?: Response): void => {
+      if (error === null) resolve(response as Response);
+      else reject(errorOf(error));
+    };
+    const options = { deadline };
+    const call = client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+      metadata,
+      options,
+      onAnswer,
+    );
+    return () => call.cancel();
+  });
+}

@@ -1,0 +1,149 @@
+/** The requests of a node: what each takes, what it is answered with, and the checks of what it is given. */
+import {
+  type ArgumentChecks,
+  bytes,
+  checkCall,
+  type Check,
+  fields,
+  kind,
+  kinds,
+  listOf,
+  mapOf,
+  milliseconds,
+  oneOf,
+  optional,
+  text,
+  yesOrNo,
+} from '../base/arguments.ts';
+import type { Backup } from '../model/backup.ts';
+import type { Endpoint } from '../model/endpoint.ts';
+import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
+import { isNodeId, type NodeId } from '../model/ids.ts';
+import type { KvRequest } from '../model/kv.ts';
+import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
+import type { ShardSettings } from '../model/shard-settings.ts';
+import { kvRequest } from './kv/kv-arguments.ts';
+import type { KvDone } from './kv/kv-errors.ts';
+import { count, endpoint, number, signalOptions } from './shared-checks.ts';
+
+export interface PermitRequest {
+  /** A name of 1 to 64 bytes, which is also needed to release the permit. */
+  readonly holder: string;
+  /**
+   * The node to restart. The permit is released automatically when the node has restarted and the cluster is healthy.
+   */
+  readonly node: NodeId;
+  /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. A new leader restarts this time. */
+  readonly leaseMs: number;
+}
+
+/** The methods of `NodeHandle` say what each request does. */
+export interface NodeRequests {
+  join(input: { readonly addresses: readonly Endpoint[]; readonly replay: boolean }): number;
+  setTags(input: { readonly tags: ReadonlyMap<string, string | undefined> }): void;
+  gossip(input: { readonly request: GossipRequest }): GossipOutcome;
+  kv(input: { readonly request: KvRequest; readonly leaderWaitMs: number | undefined }): KvDone;
+  addNode(input: { readonly node: NodeId }): void;
+  removeNode(input: { readonly node: NodeId }): void;
+  /** `to`: the voter that is to lead; without it the leader chooses one. */
+  stepDown(input: { readonly to?: NodeId | undefined }): void;
+  drain(input: object): void;
+  undrain(input: object): void;
+  takePermit(input: PermitRequest): void;
+  releasePermit(input: { readonly holder: string }): void;
+  pause(input: { readonly holder: string; readonly reason: string; readonly forMs: number }): void;
+  resume(input: { readonly holder: string }): void;
+  planShards(input: { readonly question: ShardWhatIf }): ShardPlanReport;
+  configureShards(input: { readonly change: ShardSettingsChange }): ShardSettings;
+  copy(input: object): Backup;
+}
+
+export type RequestName = keyof NodeRequests;
+export type RequestInput<Name extends RequestName> = Parameters<NodeRequests[Name]>[0];
+export type RequestAnswer<Name extends RequestName> = ReturnType<NodeRequests[Name]>;
+
+const nodeId: Check = kind(
+  'a node id (1 to 64 letters, digits, "-", "." and "_")',
+  (value) => typeof value === 'string' && isNodeId(value),
+);
+
+/** Of a query that is sent; its `timeoutMs` ends it. */
+export const queryParameters: ArgumentChecks = {
+  nodes: optional(listOf(text)),
+  tags: optional(mapOf(text)),
+  wantsAck: optional(yesOrNo),
+  relayFactor: optional(count),
+  timeoutMs: optional(milliseconds),
+};
+
+const gossipRequest: Check = kinds({
+  forceLeave: fields({ node: text, prune: yesOrNo }),
+  userEvent: fields({ name: text, payload: bytes, coalesce: yesOrNo }),
+  query: fields({ query: count, parameters: fields({ name: text, payload: bytes, ...queryParameters }) }),
+  closeQuery: fields({ query: count }),
+  respond: fields({ token: count, payload: bytes }),
+  keys: fields({
+    operation: oneOf('install', 'use', 'remove', 'list'),
+    key: optional(text),
+    relayFactor: optional(count),
+  }),
+  roundTrip: fields({ from: text, to: optional(text) }),
+  coordinate: fields({ node: text }),
+});
+
+const shards = { from: count, to: count };
+const rules: Check = optional(listOf(fields({ ...shards, node: nodeId })));
+const nodes: Check = listOf(nodeId);
+const settingsChange: Check = fields({
+  replicas: optional(count),
+  moveCap: optional(count),
+  workerQuarantineMs: optional(count),
+  nodeWeights: optional(mapOf(optional(number))),
+  shardCosts: optional(listOf(fields({ ...shards, cost: number }))),
+  unpin: optional(listOf(fields(shards))),
+  pin: rules,
+  unavoid: rules,
+  avoid: rules,
+  include: optional(nodes),
+  exclude: optional(nodes),
+  resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
+});
+
+/** By request, its input. */
+const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
+  join: { addresses: listOf(endpoint), replay: yesOrNo },
+  setTags: { tags: mapOf(optional(text)) },
+  gossip: { request: gossipRequest },
+  kv: { request: kvRequest, leaderWaitMs: optional(milliseconds) },
+  addNode: { node: nodeId },
+  removeNode: { node: nodeId },
+  stepDown: { to: optional(nodeId) },
+  drain: {},
+  undrain: {},
+  takePermit: { holder: text, node: nodeId, leaseMs: count },
+  releasePermit: { holder: text },
+  pause: { holder: text, reason: text, forMs: count },
+  resume: { holder: text },
+  planShards: { question: fields({ without: nodes, joined: nodes, change: settingsChange }) },
+  configureShards: { change: settingsChange },
+  copy: {},
+};
+const requestName: Check = oneOf(...Object.keys(INPUTS));
+
+/**
+ * Returns the input with the fields that the request has, and no others.
+ * @throws {InvalidArgumentError} which names the field that is wrong.
+ */
+export function checkedInput<Name extends RequestName>(
+  name: Name,
+  input: RequestInput<Name>,
+  options: unknown,
+): RequestInput<Name> {
+  checkCall({ name: requestName, [name]: fields({}), options: signalOptions }, name, input, options);
+  const checks = INPUTS[name];
+  const checked = Object.fromEntries(
+    Object.keys(checks).map((field): [string, unknown] => [field, Reflect.get(input, field)]),
+  );
+  checkCall(checks, ...Object.values(checked));
+  return checked as RequestInput<Name>;
+}

@@ -1,0 +1,33 @@
+/** Checks that several tables of arguments use. */
+import {
+  type Check,
+  either,
+  fields,
+  isObject,
+  isText,
+  kind,
+  optional,
+  signal,
+  text,
+  wholeNumber,
+} from '../base/arguments.ts';
+
+export const count: Check = wholeNumber();
+export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
+export const endpoint: Check = fields({ host: text, port: wholeNumber(0, 65_535) });
+export const address: Check = either('text (host:port) or { host, port }', [isText, text], [isObject, endpoint]);
+/** Options of a call that can be aborted. */
+export const signalOptions: Check = optional(fields({ signal: optional(signal) }));
+
+export const endpointName: Check = (value, name) => {
+  text(value, name);
+  kind('the name of an endpoint, such as "shop"', (given) => given !== '' && given !== 'ep.')(value, name);
+};
+
+const numbering: Check = optional(fields({ shardCount: optional(wholeNumber()) }));
+
+/** Called at every request, so the common case is checked first. */
+export function checkShard(shard: number, of?: { readonly shardCount?: number }): void {
+  if (!Number.isInteger(shard) || shard < 0) count(shard, 'shard');
+  if (of !== undefined) numbering(of, 'of');
+}

@@ -1,0 +1,31 @@
+/** Validates the arguments of the clients that call shard owners. */
+import {
+  type ArgumentChecks,
+  callback,
+  type Check,
+  fields,
+  finiteMilliseconds,
+  optional,
+  recordOf,
+  text,
+  yesOrNo,
+} from '../../base/arguments.ts';
+import { count } from '../../api/shared-checks.ts';
+
+const source: Check = fields({ picture: callback, subscribe: callback });
+const clientOptions: ArgumentChecks = {
+  source,
+  endpoint: text,
+  zone: optional(text),
+  redirect: optional(yesOrNo),
+  queuedMax: optional(count),
+  patienceMs: optional(finiteMilliseconds),
+};
+export const SHARD_CALLS: ArgumentChecks = {
+  options: fields({ ...clientOptions, credentials: fields({}), shardOf: optional(recordOf(callback)) }),
+};
+export const SHARD_FETCH: ArgumentChecks = { options: fields({ ...clientOptions, fetch: optional(callback) }) };
+export const CLUSTER_SCHEME: ArgumentChecks = {
+  source,
+  options: optional(fields({ authority: optional(text), zone: optional(text) })),
+};

@@ -1,0 +1,42 @@
+/** Parses `[event[,event…]=]script`, the format of Serf's option `-event-handler`. serf-wire.md 19.3. */
+import { MEMBER_EVENT_NAMES, type MemberEventName } from './agent-event.ts';
+
+export type HandlerEventName = MemberEventName | 'user' | 'query';
+
+export interface HandlerFilter {
+  readonly event: HandlerEventName | '*';
+  /** Name of the user event or query; undefined: any. */
+  readonly name: string | undefined;
+}
+
+export interface HandlerSpec {
+  /** As given in the option. */
+  readonly text: string;
+  readonly filters: readonly HandlerFilter[];
+  /** For `/bin/sh -c`, or `cmd.exe` on Windows. */
+  readonly script: string;
+}
+
+const EVENTS: readonly string[] = [...MEMBER_EVENT_NAMES, 'user', 'query', '*'];
+
+/** A text says what is wrong. */
+export function parseHandlerSpec(text: string): HandlerSpec | string {
+  const at = text.indexOf('=');
+  const script = at < 0 ? text : text.slice(at + 1);
+  if (script.trim() === '') return `"${text}" has no script`;
+  if (at <= 0) return { text, filters: [{ event: '*', name: undefined }], script };
+  const filters: HandlerFilter[] = [];
+  for (const word of text.slice(0, at).split(',')) {
+    const [event = '', name] = word.trim().split(/:(.*)/s);
+    if (!EVENTS.includes(event) || (name !== undefined && event !== 'user' && event !== 'query'))
+      return `"${word}" is not an event; expected ${EVENTS.join(', ')}, user:NAME and query:NAME`;
+    filters.push({ event: event as HandlerFilter['event'], name });
+  }
+  return { text, filters, script };
+}
+
+export function isWanted({ filters }: HandlerSpec, event: HandlerEventName, name: string | undefined): boolean {
+  return filters.some(
+    (filter) => filter.event === '*' || (filter.event === event && (filter.name === undefined || filter.name === name)),
+  );
+}

@@ -1,0 +1,51 @@
+/** Checks of the arguments of `FunkNode`. */
+import {
+  type Check,
+  callback,
+  fields,
+  finiteMilliseconds,
+  isObject,
+  kind,
+  optional,
+  recordOf,
+  signal,
+  text,
+  yesOrNo,
+} from '../../base/arguments.ts';
+import type { MethodChecks } from '../../api/checked-methods.ts';
+import { endpointName } from '../../api/shared-checks.ts';
+import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import type { FunkNode } from './funk-node.ts';
+
+/** An endpoint that other nodes can parse and dial. */
+const published: Check = kind('{ host, port } with a host and a port from 1 to 65535', (value) => {
+  if (!isObject(value) || typeof value['host'] !== 'string' || !Number.isInteger(value['port'])) return false;
+  const endpoint = { host: value['host'], port: value['port'] as number };
+  const read = parseEndpoint(formatEndpoint(endpoint));
+  return read !== undefined && read.port > 0 && read.port === endpoint.port;
+});
+
+const logger: Check = fields({ log: callback, child: callback });
+
+export const HOOKS: Check = fields({
+  logger: optional(logger),
+  onReload: optional(callback),
+  onRelease: optional(callback),
+  onAcquire: optional(callback),
+  servesBeforeAcquired: optional(yesOrNo),
+});
+
+/** The arguments of `FunkNode`, by method. */
+export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
+  rejecting: {
+    ready: { options: optional(fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
+    setEndpoint: { name: endpointName, endpoint: optional(published) },
+    setTags: { tags: recordOf(optional(text)) },
+  },
+  throwing: {
+    endpoints: { name: endpointName },
+    owns: 'inside',
+    ownerOf: 'inside',
+    subscribe: { listener: callback },
+  },
+};

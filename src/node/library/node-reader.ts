@@ -1,0 +1,84 @@
+/** The reader of a node: reads its view, and for a `non-member` the leader and shard map of a member. */
+import { ClusterReader } from '../../client/cluster-reader.ts';
+import { NodeSource } from '../../servers/events/node-source.ts';
+import type { ClusterCredentials } from '../../client/client-options.ts';
+import { ClusterWatch } from '../../client/cluster-watch.ts';
+import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
+import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { SystemRandom } from '../../io/system-random.ts';
+
+/** `credentials`: what a secured node shows to others. */
+export function readerOfNode(
+  handle: NodeHandle,
+  credentials: () => ClusterCredentials | undefined = () => undefined,
+): ClusterReader {
+  const own = new NodeSource(handle);
+  const source = handle.view().kind === 'non-member' ? new NonMemberSource(own, credentials) : own;
+  const reader = new ClusterReader({
+    source,
+    close: async () => {
+      own.close();
+      if (source instanceof NonMemberSource) await source.close();
+    },
+    watched: () => (source instanceof NonMemberSource ? source.watched : undefined),
+  });
+  // A stopped node does not change any more: the streams end.
+  own.subscribe(() => {
+    if (own.hasStopped) void reader.close();
+  });
+  return reader;
+}
+
+/** Members from this node's gossip; leader and shard map from a member that keeps them. */
+class NonMemberSource implements ClusterSource {
+  readonly #own: NodeSource;
+  readonly #watch: ClusterWatch;
+  #parts: readonly [ClusterPicture, ClusterPicture | undefined] | undefined;
+  #picture: ClusterPicture | undefined;
+
+  constructor(own: NodeSource, credentials: () => ClusterCredentials | undefined) {
+    this.#own = own;
+    this.#watch = new ClusterWatch({
+      contacts: () => managementAddresses(own.picture()),
+      random: new SystemRandom(),
+      clusterName: own.picture().clusterName,
+      credentials,
+    });
+    this.#watch.start();
+  }
+
+  get watched(): string | undefined {
+    return this.#watch.stats().watched;
+  }
+
+  picture(): ClusterPicture {
+    const [own, seen] = [this.#own.picture(), this.#watch.picture()];
+    if (this.#picture === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
+      const { clusterId, leader, shardMap } = seen ?? own;
+      this.#picture = { ...own, clusterId, leader, shardMap };
+      this.#parts = [own, seen];
+    }
+    return this.#picture;
+  }
+
+  subscribe(listener: () => void): () => void {
+    const ends = [this.#own.subscribe(listener), this.#watch.subscribe(listener)];
+    return () => {
+      for (const end of ends) end();
+    };
+  }
+
+  close(): Promise<void> {
+    return this.#watch.close();
+  }
+}
+
+/** Of members that keep the shard map. */
+function managementAddresses({ members }: ClusterPicture): string[] {
+  return members.flatMap(({ status, tags }) => {
+    const role = tags.get(TAG_ROLE);
+    const address = tags.get(TAG_EP_MANAGEMENT);
+    return status === 'alive' && address !== undefined && (role === 'voter' || role === 'non-voter') ? [address] : [];
+  });
+}

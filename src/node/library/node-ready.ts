@@ -1,0 +1,93 @@
+/** Waits until a node is ready, and says what it waits for when it is not. */
+import { FunkError } from '../../base/errors.ts';
+import { StoppedError } from '../../api/handle-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { timersOf } from '../../api/timers-of.ts';
+import type { Timer } from '../../model/ports/timers.ts';
+
+/** The node was not ready in time; the message says what it waits for. The node goes on. */
+export class NotReadyError extends FunkError {
+  readonly code = 'FUNK_NOT_READY';
+}
+
+export interface ReadyOptions {
+  /** How long to wait, in milliseconds, before rejecting with a `NotReadyError`. Default: no limit. */
+  readonly timeoutMs?: number;
+  /** Aborts the call, which then rejects with the reason of the signal. The node keeps running. */
+  readonly signal?: AbortSignal;
+}
+
+/** Polled, since there is no event when the application has taken over its shards. */
+const LOADING_LOOK_MS = 20;
+
+/** A longer wait is reported, and again at doubling intervals. */
+const WARN_AFTER_MS = 5_000;
+const WARN_EVERY_MS_MAX = 60_000;
+
+/** `starting`: rejects when the node does not start. `warn` receives the reason for a long wait. */
+export async function whenReady(
+  starting: Promise<NodeHandle>,
+  { timeoutMs, signal }: ReadyOptions,
+  warn: (text: string) => void,
+): Promise<void> {
+  signal?.throwIfAborted();
+  let handle: NodeHandle | undefined;
+  let unsubscribe: (() => void) | undefined;
+  let again: Timer | undefined;
+  let limit: NodeJS.Timeout | undefined;
+  let onAbort: (() => void) | undefined;
+  let warning: NodeJS.Timeout | undefined;
+  const warnLater = (waitedMs: number): void => {
+    const delayMs = Math.min(Math.max(waitedMs, WARN_AFTER_MS), WARN_EVERY_MS_MAX);
+    // The error of the timeout gives the same reason.
+    if (waitedMs + delayMs >= (timeoutMs ?? Number.POSITIVE_INFINITY)) return;
+    warning = setTimeout(() => {
+      warnLater(waitedMs + delayMs);
+      // A node that knows of no obstacle may only be slow, so it gets until the second report.
+      if (waitedMs === 0 && handle?.view().waiting === undefined) return;
+      warn(`ready() has been waiting for ${(waitedMs + delayMs) / 1_000} s: ${lacking(handle)}`);
+    }, delayMs);
+  };
+  warnLater(0);
+  try {
+    await new Promise<void>((resolve, reject) => {
+      onAbort = () => reject(signal?.reason as Error);
+      signal?.addEventListener('abort', onAbort);
+      const onLate = (): void => reject(new NotReadyError(`not ready after ${timeoutMs} ms: ${lacking(handle)}`));
+      if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
+      const look = (node: NodeHandle): void => {
+        again?.cancel();
+        if (node.view().state !== 'Operational') return;
+        if (node.stats().sharding.shardsLoading === 0) resolve();
+        else again = timersOf(node).after(LOADING_LOOK_MS, () => look(node));
+      };
+      starting.then((node) => {
+        handle = node;
+        unsubscribe = node.subscribe((event) => {
+          if (event.kind === 'stopped') reject(new StoppedError(`the node has stopped: ${event.reason}`));
+          else if (event.kind === 'stateChanged' || event.kind === 'eventsForgotten') look(node);
+        });
+        look(node);
+      }, reject);
+    });
+  } finally {
+    again?.cancel();
+    clearTimeout(limit);
+    clearTimeout(warning);
+    unsubscribe?.();
+    if (onAbort !== undefined) signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+function lacking(handle: NodeHandle | undefined): string {
+  if (handle === undefined) return 'it is still starting';
+  const { state, waiting, leader } = handle.view();
+  if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;
+  if (state === 'Operational') {
+    const { shardsLoading } = handle.stats().sharding;
+    if (shardsLoading === 0) return 'the node has only just become Operational';
+    return `onAcquire has not completed for ${shardsLoading} shards of this node`;
+  }
+  if (state === 'Joining') return 'the node is Joining and is looking for other nodes of its cluster';
+  return `the node is ${state}; ${leader === undefined ? 'its cluster has no leader' : 'shards are being assigned to their owners'}`;
+}

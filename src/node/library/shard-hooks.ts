@@ -1,0 +1,71 @@
+/** Converts the hooks of an application to functions of plain values, which can be called from another thread. */
+import { bytes as bytesArgument, checkCall, wholeNumber } from '../../base/arguments.ts';
+import type { ShardId } from '../../model/ids.ts';
+import { HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardState } from '../../model/shard-map.ts';
+import {
+  type AcquireCall,
+  HandOverRefusedError,
+  type HookEnd,
+  HookOverError,
+  type ReleaseCall,
+  type ReleasedShard,
+  type ShardHooks,
+} from '../../model/ports/shard-hooks.ts';
+
+/** Why the signal of a call was aborted. */
+export function hookEndOf(signal: AbortSignal): HookEnd {
+  return signal.reason instanceof HookOverError ? signal.reason.reason : 'stopped';
+}
+
+/** The functions that a `NodeRunner` calls. */
+export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardHooks): {
+  readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
+  readonly onAcquire?: (call: AcquireCall) => Promise<void>;
+  readonly servesBeforeAcquired?: boolean;
+} {
+  return {
+    ...(onRelease !== undefined && {
+      onRelease: async (call: ReleaseCall) => {
+        const states = new HandedStates(call.shards);
+        const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
+        const shards = call.shards.map(({ shard }) => shard);
+        await onRelease(shards, call.deadlineMs, { ...call, handOver });
+        return states.states();
+      },
+    }),
+    ...(onAcquire !== undefined && { onAcquire: async (call: AcquireCall) => await onAcquire(call) }),
+    ...(servesBeforeAcquired !== undefined && { servesBeforeAcquired }),
+  };
+}
+
+/** The shard states that one release hands over, with their limits. */
+class HandedStates {
+  readonly #shards: ReadonlySet<ShardId>;
+  readonly #states: Map<ShardId, Uint8Array> = new Map();
+  #size = 0;
+
+  constructor(shards: readonly ReleasedShard[]) {
+    this.#shards = new Set(shards.map(({ shard }) => shard));
+  }
+
+  put(shard: ShardId, bytes: Uint8Array): void {
+    checkCall({ shard: wholeNumber(), state: bytesArgument }, shard, bytes);
+    if (!this.#shards.has(shard)) throw new HandOverRefusedError(`shard ${shard} is not part of this release`);
+    if (bytes.length > SHARD_STATE_BYTES_MAX)
+      throw new HandOverRefusedError(
+        `the state of shard ${shard} is ${bytes.length} bytes, but the limit is ${SHARD_STATE_BYTES_MAX}`,
+      );
+    const size = this.#size - (this.#states.get(shard)?.length ?? 0) + bytes.length;
+    if (size > HANDED_OVER_BYTES_MAX)
+      throw new HandOverRefusedError(
+        `the state in one release is ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
+      );
+    // Copied: the application may reuse one buffer for all shards.
+    this.#states.set(shard, new Uint8Array(bytes));
+    this.#size = size;
+  }
+
+  states(): readonly ShardState[] {
+    return [...this.#states].map(([shard, bytes]) => ({ shard, bytes }));
+  }
+}

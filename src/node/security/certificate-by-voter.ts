@@ -1,0 +1,41 @@
+/** Asks the voters in sight for another certificate of this node, to which it shows the present one. */
+import type { IssuedCertificate } from '../../client/certificate-request.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { parseEndpoint } from '../../model/endpoint.ts';
+import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
+import { hostsOf, type NodeSecurity } from './open-security.ts';
+
+export interface VoterQuestion {
+  readonly security: NodeSecurity;
+  readonly handle: Pick<NodeHandle, 'view'>;
+  /** With the present addresses of the node. */
+  readonly config: () => NodeConfig;
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+  readonly signal: AbortSignal;
+}
+
+/** The first answer that has what is wanted. Rejects with the reasons of all voters, or with that of the signal. */
+export async function certificateByVoter(
+  { security, handle, config, now, signal }: VoterQuestion,
+  isWanted: (issued: IssuedCertificate) => boolean,
+): Promise<IssuedCertificate> {
+  const { id, members } = handle.view();
+  const subject = { nodeId: id, hosts: hostsOf(config()), clusterName: config().clusterName };
+  const { renewedCertificate } = await import('../../client/certificate-request.ts');
+  const reasons: string[] = [];
+  for (const { name, status, tags } of members) {
+    const at = parseEndpoint(tags.get(TAG_EP_MANAGEMENT) ?? '');
+    if (at === undefined || name === id || status !== 'alive' || tags.get(TAG_ROLE) !== 'voter') continue;
+    try {
+      const issued = await renewedCertificate(at, security.identity.material, subject, { now: now(), signal });
+      if (isWanted(issued)) return issued;
+      reasons.push(`${name}: it does not sign with the new CA yet`);
+    } catch (error) {
+      signal.throwIfAborted();
+      reasons.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+    }
+  }
+  throw new Error(reasons.join('; ') || 'no voter is reachable');
+}

@@ -1,0 +1,114 @@
+/** Renews the certificate of a node at half of its life. A voter signs its own; another node asks a voter, to which it shows the present one. */
+import { X509Certificate } from 'node:crypto';
+import type { IssuedCertificate } from '../../client/certificate-request.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { CERTIFICATE_LIFE_MS, EARLY_START_MS } from '../../io/tls/authority.ts';
+import { signerOf } from '../../io/tls/authority-exchange.ts';
+import { identityOf } from '../../io/tls/identity-folder.ts';
+import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { certificateByVoter } from './certificate-by-voter.ts';
+import { type NodeSecurity, ownCertificate } from './open-security.ts';
+
+/** Also finds out when the clock of the machine was set. */
+const LOOK_MS_MAX = 300_000;
+const RETRY_MS_MIN = 100;
+
+export interface RenewalParts {
+  readonly security: NodeSecurity;
+  readonly handle: Pick<NodeHandle, 'view'>;
+  /** With the present addresses of the node. */
+  readonly config: () => NodeConfig;
+  readonly logger: Logger;
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+  /** Of the certificates that a voter signs for itself. One that lasts longer is renewed as early as these. */
+  readonly lifeMs?: number | undefined;
+}
+
+export class CertificateRenewal implements Disposable {
+  readonly #parts: RenewalParts;
+  readonly #stop: AbortController = new AbortController();
+  #timer: NodeJS.Timeout | undefined;
+  #logged = '';
+  /** Voters that lag behind would sign by the one before. */
+  #signer: string | undefined;
+  #underWay: Promise<boolean> = Promise.resolve(true);
+
+  constructor(parts: RenewalParts) {
+    this.#parts = parts;
+    this.#schedule();
+  }
+
+  [Symbol.dispose](): void {
+    this.#stop.abort();
+    clearTimeout(this.#timer);
+  }
+
+  /** At once: the node has other addresses, which its certificate names, or another authority signs. False when it has to be tried again. */
+  renew(signer?: string): Promise<boolean> {
+    this.#signer = signer ?? this.#signer;
+    // Of two at the same time the older certificate could come last.
+    this.#underWay = this.#underWay.then(() => this.#renew());
+    return this.#underWay;
+  }
+
+  async #renew(): Promise<boolean> {
+    clearTimeout(this.#timer);
+    const { security, logger } = this.#parts;
+    try {
+      const { certificate, key } = await this.#renewed();
+      if (this.#stop.signal.aborted) return false;
+      // Whom the node believes may have changed meanwhile.
+      const material = { ...security.identity.material, certificate, key };
+      security.folder?.renew(material);
+      security.identity.replace(material);
+      const text = `renewed this node's certificate; it is valid until ${new X509Certificate(material.certificate).validTo}`;
+      logger.log('info', 'security', { text });
+      this.#logged = '';
+      this.#schedule();
+      return true;
+    } catch (error) {
+      if (this.#stop.signal.aborted) return false;
+      const { validTo } = new X509Certificate(security.identity.material.certificate);
+      const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${String(error)}`;
+      if (text !== this.#logged) logger.log('warn', 'security', { text });
+      this.#logged = text;
+      this.#schedule();
+      return false;
+    }
+  }
+
+  #schedule(): void {
+    const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#parts;
+    const { certificate } = security.identity.material;
+    const { validFrom, validTo } = new X509Certificate(certificate);
+    const [issuedAt, endsAt] = [Date.parse(validFrom) + EARLY_START_MS, Date.parse(validTo)];
+    // One that has not begun was made by a clock that was ahead, and others refuse it. Before the authority began, the clock is wrong now.
+    const { signing } = security.keys;
+    const isEarly =
+      signing !== undefined &&
+      now() < Date.parse(validFrom) &&
+      now() >= Date.parse(new X509Certificate(signing.certificate).validFrom);
+    const inMs = isEarly ? 0 : issuedAt + Math.min(endsAt - issuedAt, lifeMs) / 2 - now();
+    // After a failure it is tried ten times in the time that is left; a node that was off for long tries at once.
+    const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
+    const waitMs = inMs > 0 ? inMs : Math.max(RETRY_MS_MIN, laterMs);
+    const isDue = waitMs <= LOOK_MS_MAX;
+    this.#timer = setTimeout(() => (isDue ? void this.renew() : this.#schedule()), Math.min(waitMs, LOOK_MS_MAX));
+    this.#timer.unref();
+  }
+
+  async #renewed(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {
+    const { security, config, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#parts;
+    const identity = identityOf(security.identity.material.certificate);
+    const [authority, signer] = [security.keys.signing, this.#signer];
+    if (authority !== undefined && identity !== undefined)
+      return ownCertificate(authority, identity, { config: config(), now: now(), lifeMs });
+    const isWanted = ({ material }: IssuedCertificate): boolean =>
+      signer === undefined || signerOf(material.certificate, [signer]) !== undefined;
+    const { material } = await certificateByVoter({ ...this.#parts, signal: this.#stop.signal }, isWanted);
+    return material;
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Looks at nodes that mDNS shows under the name of a secured cluster and that do not become members: two machines were started with `--secure` at once, or
+ * one without a token. Gossip alone would only drop what it cannot decrypt.
+ */
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { NodeNotReachedError, shownAuthority, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
+import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { fingerprintOf } from '../../io/tls/token-text.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { TAG_EP_SERF } from '../../model/tags.ts';
+
+/** To join takes a node a second or two. */
+const PATIENCE_MS = 10_000;
+const LOOKED_AT_MAX = 64;
+const ADVICE =
+  'Keep one of the two clusters: stop each node of the other, and start it with an ' +
+  'empty --data-dir and a --token from "funkctl token create"';
+
+export interface ForeignClustersOptions {
+  readonly handle: Pick<NodeHandle, 'view'>;
+  readonly identity: TlsIdentity;
+  readonly logger: Logger;
+  /** The application has no logger, so the report also becomes a process warning: both clusters would run its schedules. */
+  readonly isSilent?: boolean;
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+  /** 10 s unless given. */
+  readonly patienceMs?: number;
+}
+
+export class ForeignClusters implements Disposable {
+  readonly #options: ForeignClustersOptions;
+  readonly #seen: Set<string> = new Set();
+  readonly #stop: AbortController = new AbortController();
+
+  constructor(options: ForeignClustersOptions) {
+    this.#options = options;
+  }
+
+  [Symbol.dispose](): void {
+    this.#stop.abort();
+  }
+
+  /** Gossip ports that mDNS shows. Each is looked at once. */
+  heard(endpoints: readonly Endpoint[]): void {
+    for (const endpoint of endpoints) {
+      const text = formatEndpoint(endpoint);
+      if (this.#seen.has(text) || this.#seen.size >= LOOKED_AT_MAX) continue;
+      this.#seen.add(text);
+      setTimeout(() => void this.#look(endpoint), this.#options.patienceMs ?? PATIENCE_MS).unref();
+    }
+  }
+
+  async #look(at: Endpoint): Promise<void> {
+    const { handle, identity, logger, now } = this.#options;
+    const { signal } = this.#stop;
+    const { clusterName, members } = handle.view();
+    if (signal.aborted || members.some(({ tags }) => tags.get(TAG_EP_SERF) === formatEndpoint(at))) return;
+    const [authority = ''] = identity.material.authorities;
+    try {
+      await shownAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
+    } catch (error) {
+      const what = error instanceof WrongAuthorityError ? 'was secured separately' : 'is not secured';
+      const isAnswer =
+        error instanceof WrongAuthorityError || (error instanceof NodeNotReachedError && error.hasAnswered);
+      if (signal.aborted || !isAnswer) return;
+      const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
+      logger.log('warn', 'security', { text });
+      if (this.#options.isSilent === true) process.emitWarning(text, 'FunknodeWarning');
+    }
+  }
+}

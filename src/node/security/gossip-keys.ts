@@ -1,0 +1,69 @@
+/** The keys for gossip of a secured node, which change with the authority: who has the files of a removed node could go on in gossip by them. */
+import { createHash, randomBytes } from 'node:crypto';
+import type { IdentityFolder } from '../../io/tls/identity-folder.ts';
+import type { NodeLoop } from '../node-loop.ts';
+
+const KEY_BYTES = 32;
+
+export class GossipKeys {
+  readonly #loop: Pick<NodeLoop, 'cluster' | 'request'>;
+  readonly #folder: IdentityFolder | undefined;
+
+  /** `folder`: undefined for a node that keeps its identity in memory alone. */
+  constructor(loop: Pick<NodeLoop, 'cluster' | 'request'>, folder: IdentityFolder | undefined) {
+    this.#loop = loop;
+    this.#folder = folder;
+  }
+
+  /** Resolves with the hash of a new key, by which others will know it; empty while gossip is not encrypted. */
+  async create(): Promise<string> {
+    if (this.#present.length === 0) return '';
+    const key = new Uint8Array(randomBytes(KEY_BYTES));
+    await this.add(key);
+    return hashOfKey(key);
+  }
+
+  has(hash: string): boolean {
+    return keyOf(hash, this.#present) !== undefined;
+  }
+
+  /** This node reads what is encrypted by it. */
+  async add(key: Uint8Array): Promise<void> {
+    await this.#change([...this.#present, key]);
+  }
+
+  /** This node encrypts by it from now on. */
+  async use(hash: string): Promise<void> {
+    const key = keyOf(hash, this.#present);
+    if (key === undefined || key === this.#present[0]) return;
+    await this.#change([key, ...this.#present.filter((other) => other !== key)]);
+  }
+
+  /** All but the one that is used end. */
+  async dropOthers(): Promise<void> {
+    if (this.#present.length > 1) await this.#change(this.#present.slice(0, 1));
+  }
+
+  get #present(): readonly Uint8Array[] {
+    return this.#loop.cluster.gossipKeys;
+  }
+
+  async #change(keys: readonly Uint8Array[]): Promise<void> {
+    this.#folder?.keepGossipKeys(keys);
+    await new Promise<void>((resolve, reject) => {
+      this.#loop.request({ kind: 'setKeys', keys }, (outcome) => {
+        if (outcome.kind === 'refused') reject(new Error(`failed to change the gossip keys: ${outcome.reason}`));
+        else resolve();
+      });
+    });
+  }
+}
+
+export function keyOf(hash: string, keys: readonly Uint8Array[]): Uint8Array | undefined {
+  return keys.find((key) => hashOfKey(key) === hash);
+}
+
+/** The key is random and long: its hash is no secret. */
+function hashOfKey(key: Uint8Array): string {
+  return createHash('sha256').update(key).digest('hex');
+}

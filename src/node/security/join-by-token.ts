@@ -1,0 +1,113 @@
+/** Finds a node of the cluster that a token is for, by `--join` or mDNS, and asks it for a certificate, again and again until one answers. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CallRefusedError } from '../../client/client-errors.ts';
+import {
+  certificateByToken,
+  type CertificateSubject,
+  type IssuedCertificate,
+} from '../../client/certificate-request.ts';
+import { ConfigError } from '../../config/config-error.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
+import { SystemRandom } from '../../io/system-random.ts';
+import { NodeNotReachedError, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { browse } from '../../servers/discovery/browse.ts';
+import { resolveAddresses } from '../join-addresses.ts';
+
+const RETRY_MIN_MS = 500;
+const RETRY_MAX_MS = 10_000;
+const SEARCH_MS = 1_500;
+/** gRPC statuses that another attempt does not change. */
+const FINAL: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT', 'UNIMPLEMENTED'];
+
+export interface TokenJoin {
+  readonly config: NodeConfig;
+  readonly token: string;
+  readonly subject: CertificateSubject;
+  readonly logger: Logger;
+  readonly now: () => number;
+  readonly signal: AbortSignal;
+  /** Gossip ports that the node remembers. */
+  readonly peers: readonly Endpoint[];
+}
+
+/** Rejects with {@link ConfigError}, which has the reason of the cluster, or with the reason of the signal. */
+export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate> {
+  const { config, logger, signal } = wanted;
+  let logged = '';
+  let isThorough = false;
+  for (let waitMs = RETRY_MIN_MS; ; waitMs = Math.min(waitMs * 2, RETRY_MAX_MS)) {
+    const { endpoints, failures } = await addressesOf(config, isThorough, signal);
+    const outcome = await askAll([...endpoints, ...wanted.peers], wanted);
+    if ('issued' in outcome) return outcome.issued;
+    const reasons = [...failures, ...outcome.reasons.map(({ message }) => message)];
+    const areAllWrong = reasons.length > 0 && outcome.reasons.length === reasons.length;
+    if (!config.zeroconf && areAllWrong && outcome.reasons.every(isFinal))
+      throw new ConfigError(reasons.map((reason) => `token: ${reason}`));
+    const text =
+      'no node of the cluster has issued a certificate to this node yet: ' +
+      `${reasons.join('; ') || 'mDNS found no nodes: start another node with --zeroconf as well, or specify one with --join'}`;
+    // One reason tells the time.
+    const reason = text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '');
+    if (reason !== logged) logger.log('warn', 'security', { text });
+    logged = reason;
+    isThorough = true;
+    await sleep(waitMs, undefined, { signal }).catch(() => signal.throwIfAborted());
+  }
+}
+
+function isFinal(reason: Error): boolean {
+  return reason instanceof WrongAuthorityError && !reason.isByClock;
+}
+
+async function askAll(
+  endpoints: readonly Endpoint[],
+  { token, subject, now, signal }: TokenJoin,
+): Promise<{ readonly issued: IssuedCertificate } | { readonly reasons: readonly Error[] }> {
+  const reasons: Error[] = [];
+  for (const at of endpoints) {
+    try {
+      return { issued: await certificateByToken(at, token, subject, { now: now(), signal }) };
+    } catch (error) {
+      signal.throwIfAborted();
+      if (error instanceof CallRefusedError) {
+        if (FINAL.includes(error.status)) throw new ConfigError([`token: ${error.message}`]);
+        reasons.push(new Error(`${formatEndpoint(at)}: ${error.message}`, { cause: error }));
+      } else if (error instanceof NodeNotReachedError || error instanceof WrongAuthorityError) reasons.push(error);
+      else throw error;
+    }
+  }
+  return { reasons };
+}
+
+/** `isThorough`: the first node that mDNS shows was none that helps, so all are awaited. */
+export async function addressesOf(
+  config: NodeConfig,
+  isThorough: boolean,
+  signal: AbortSignal,
+): Promise<{ readonly endpoints: readonly Endpoint[]; readonly failures: readonly string[] }> {
+  const { endpoints, failures } = await resolveAddresses(config.join);
+  const found = config.zeroconf ? await nodesInSight(config, { isThorough, signal }) : [];
+  return { endpoints: [...endpoints, ...found], failures };
+}
+
+/** The gossip ports of nodes that mDNS shows under the name of the cluster. Rejects with DiscoveryError when mDNS cannot be used. */
+export async function nodesInSight(
+  { interface: on, clusterName }: NodeConfig,
+  { isThorough, signal }: { readonly isThorough: boolean; readonly signal: AbortSignal },
+): Promise<readonly Endpoint[]> {
+  const reach = on.chosenBy === 'option' ? 'own interface' : 'every interface';
+  const found = await browse({
+    interface: on,
+    reach,
+    forMs: SEARCH_MS,
+    random: new SystemRandom(),
+    clusterName,
+    kind: 'serf',
+    isEnough: (services) => !isThorough && services.length > 0,
+    signal,
+  });
+  signal.throwIfAborted();
+  return found.map(({ endpoint }) => endpoint);
+}

@@ -1,0 +1,51 @@
+/** Gives the user `root` the password that `funknode recover root-password` has left in the data directory. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Logins } from '../../api/access/access-control.ts';
+import { changeAuth, readAuth } from '../../api/access/auth-store.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import { ROOT_PASSWORD_FILE } from '../../io/offline/root-password.ts';
+import { removeDurably } from '../../io/storage/durable-files.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+
+const ROOT = 'root';
+const RETRY_MS = 1_000;
+
+interface Parts {
+  readonly store: StoreAccess;
+  readonly logins: Pick<Logins, 'hash'>;
+  readonly logger: Logger;
+}
+
+/** Tries until a leader has taken it. Returns the function that ends this. */
+export function takeRootPassword(dataDir: string, parts: Parts): () => void {
+  let isStopped = false;
+  let timer: NodeJS.Timeout | undefined;
+  const attempt = (): void => {
+    take(join(dataDir, ROOT_PASSWORD_FILE), parts).catch((error: unknown) => {
+      if (isStopped) return;
+      parts.logger.log('warn', 'security', {
+        text: `the new root password has not been applied yet: ${String(error)}`,
+      });
+      timer = setTimeout(attempt, RETRY_MS).unref();
+    });
+  };
+  attempt();
+  return () => {
+    isStopped = true;
+    clearTimeout(timer);
+  };
+}
+
+async function take(path: string, { store, logins, logger }: Parts): Promise<void> {
+  const password = await readFile(path, 'utf8').catch(() => undefined);
+  if (password === undefined) return;
+  const passwordHash = await logins.hash(password);
+  const root = (await readAuth(store)).users.find(({ name }) => name === ROOT);
+  if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash });
+  else await changeAuth(store, { kind: 'setPassword', user: ROOT, passwordHash });
+  if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
+  // If the file came back after a power failure, it would undo later changes of the password.
+  await removeDurably(path);
+  logger.log('warn', 'security', { text: 'the user root now has the password from "funknode recover root-password"' });
+}

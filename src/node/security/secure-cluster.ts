@@ -1,0 +1,142 @@
+/** Adds the first user of a secured cluster once it has a leader, and enforces users: until then there is nobody who may do anything but its nodes. */
+import { join } from 'node:path';
+import { changeAuth, readAuth } from '../../api/access/auth-store.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import { type Authority, issueCertificate, newKeyPair } from '../../io/tls/authority.ts';
+import {
+  type Credential,
+  CredentialFileError,
+  storeCredential,
+  writeCredential,
+} from '../../io/tls/credential-file.ts';
+import { formatEndpoint } from '../../model/endpoint.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { TAG_EP_MANAGEMENT } from '../../model/tags.ts';
+import type { NodeSecurity } from './open-security.ts';
+
+const ROOT = 'root';
+const RETRY_MS = 1_000;
+
+export interface SecuredCluster {
+  readonly security: NodeSecurity;
+  readonly handle: NodeHandle;
+  readonly store: StoreAccess;
+  readonly logger: Logger;
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+}
+
+/** Returns the function that ends this. */
+export function secureWhenLed(cluster: SecuredCluster): () => void {
+  const { handle, logger } = cluster;
+  const { identity } = cluster.security;
+  let isUnderWay = false;
+  /** The user `root` is there, and not needed before connections without TLS are refused. */
+  let isPrepared = false;
+  let credential: string | undefined;
+  let isStopped = false;
+  let timer: NodeJS.Timeout | undefined;
+  const look = (): void => {
+    const { leader, id } = handle.view();
+    // With certificates of the user's own every voter would do it: the one that leads does.
+    const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
+    if (isUnderWay || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
+    isUnderWay = true;
+    const isLast = identity.plain === 'refused';
+    const work = async (): Promise<void> => {
+      if (!isPrepared) credential = await prepare(cluster);
+      isPrepared = true;
+      if (isLast) await enforce(cluster, credential);
+      isUnderWay = false;
+      if (isLast) end();
+      else look();
+    };
+    work().catch((error: unknown) => {
+      isUnderWay = false;
+      if (isStopped) return;
+      logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
+      timer = setTimeout(look, RETRY_MS).unref();
+    });
+  };
+  const unsubscribe = handle.subscribe((event) => {
+    if (event.kind === 'leaderChanged') look();
+  });
+  const endRounds = identity.onChange(look);
+  const end = (): void => {
+    isStopped = true;
+    clearTimeout(timer);
+    unsubscribe();
+    endRounds();
+  };
+  look();
+  return end;
+}
+
+/** The credential is written first, and what is done already is left out: nobody is locked out by a crash in between. Resolves with its path. */
+async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
+  const { security, store, logger } = cluster;
+  const { users } = await readAuth(store);
+  const root = users.find(({ name }) => name === ROOT);
+  const { identity } = security;
+  const authority = security.keys.signing;
+  if (!security.isUnfinished && root !== undefined) return undefined;
+  const credential = authority && keep(rootCredential(authority, cluster), cluster);
+  if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash: '' });
+  if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
+  if (identity.plain !== 'refused') {
+    const text =
+      `the credential of the user ${ROOT} is ` +
+      `${credential === undefined ? 'a certificate that you issue' : `in ${credential}`}; ` +
+      'credentials are not required yet. Restart every other node with a --token from "funkctl token ' +
+      'create", and then run "funkctl secure"';
+    logger.log('info', 'security', { text });
+  }
+  return credential;
+}
+
+async function enforce({ security, store, logger }: SecuredCluster, credential: string | undefined): Promise<void> {
+  const { folder } = security;
+  const { isEnabled } = await readAuth(store);
+  if (isEnabled && !security.isUnfinished) return;
+  if (!isEnabled) await changeAuth(store, { kind: 'enable' });
+  folder?.finish();
+  const who =
+    credential === undefined
+      ? `anyone who presents a certificate from your CA with the common name ${ROOT} has full access`
+      : `the credential of its user ${ROOT} is in ${credential}`;
+  logger.log('info', 'secured', { text: `the cluster is secured: ${who}`, ...(credential && { credential }) });
+}
+
+function rootCredential(authority: Authority, { security, handle, now }: SecuredCluster): Credential {
+  const { authorities, domain = '' } = security.identity.material;
+  const { privateKey, publicKey } = newKeyPair();
+  const identity = { kind: 'user', domain, user: ROOT } as const;
+  const { clusterName, endpoints } = handle.view();
+  const management = endpoints.get(TAG_EP_MANAGEMENT);
+  return {
+    clusterName,
+    user: ROOT,
+    domain,
+    endpoints: management === undefined ? [] : [formatEndpoint(management)],
+    certificate: issueCertificate(authority, { identity, publicKey, now: now() }),
+    key: privateKey,
+    authorities,
+  };
+}
+
+/** Returns the path. A service may have no home: then it lies beside the certificate of the node. */
+function keep(credential: Credential, { security, logger }: SecuredCluster): string {
+  try {
+    return storeCredential(credential);
+  } catch (error) {
+    if (!(error instanceof CredentialFileError) || security.folder === undefined) throw error;
+    const path = join(security.folder.path, `${ROOT}.json`);
+    writeCredential(credential, path);
+    const text =
+      `${error.message}: the credential was written to ${path} instead; ` +
+      "move it to the cluster administrator's ~/.config/funkctl";
+    logger.log('warn', 'security', { text });
+    return path;
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * Secures a running cluster without a stop. Each node is restarted once, and has a certificate then. When all have one, and an operator says so, they go on
+ * together: first all connect by TLS, and still accept other connections; once all do, those are refused. Each node tells by a gossip tag how far it is, and
+ * follows when another one goes ahead.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { RefusedError } from '../../api/handle-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { Securing } from '../../api/securing.ts';
+import { makeDirectoryDurablySync, writeDurablySync } from '../../io/storage/durable-files.ts';
+import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
+import type { PlainConnections } from '../../io/tls/tls-identity.ts';
+import { nodeIdOf } from '../../model/ids.ts';
+import type { MemberView, NodeView } from '../../model/node-view.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { TAG_PLAIN, TAG_ROLE } from '../../model/tags.ts';
+
+/** In their order. */
+const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];
+/** In the data directory, there since the node was secured in a running cluster. */
+const FILE = 'SECURING';
+/** Gossip settles within this time after a node has come or gone. */
+const SETTLED_MS = 3_000;
+
+export interface RoundsOptions {
+  readonly identity: CurrentIdentity;
+  /** Undefined: the round is kept in memory alone. */
+  readonly dataDir: string | undefined;
+  readonly logger: Logger;
+}
+
+export interface RunningNode {
+  readonly handle: Pick<NodeHandle, 'view' | 'subscribe' | 'setTags'>;
+  /** Before others are told of the round. */
+  readonly onRound: (round: PlainConnections) => Promise<void>;
+}
+
+export class SecureRounds implements Securing, Disposable {
+  readonly #options: RoundsOptions;
+  #node: RunningNode | undefined;
+  #unsubscribe: () => void = () => undefined;
+  #isWanted = false;
+  #isMoving = false;
+  #text = '';
+  #teller: NodeJS.Timeout | undefined;
+  /** Called when all nodes are done. */
+  readonly #waiting: Set<() => void> = new Set();
+
+  constructor(options: RoundsOptions) {
+    this.#options = options;
+  }
+
+  get notReady(): readonly string[] | undefined {
+    const { plain } = this.#options.identity;
+    if (plain === 'refused' || this.#node === undefined) return undefined;
+    return lagging(this.#node.handle.view(), plain);
+  }
+
+  /** The node is part of gossip. */
+  run(node: RunningNode): void {
+    this.#node = node;
+    if (this.#options.identity.plain === 'refused') return;
+    this.#unsubscribe = node.handle.subscribe(() => this.#look());
+    this.#look();
+  }
+
+  async finish(signal: AbortSignal): Promise<void> {
+    const { notReady } = this;
+    if (notReady === undefined) throw new RefusedError('this cluster is already secured');
+    if (notReady.length > 0) throw new RefusedError(`not all nodes are ready: ${notReady.join('; ')}`);
+    this.#isWanted = true;
+    await new Promise<void>((resolve, reject) => {
+      this.#waiting.add(resolve);
+      signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
+      this.#look();
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#unsubscribe();
+    clearTimeout(this.#teller);
+  }
+
+  /** On all nodes that are up. */
+  get #isOver(): boolean {
+    const { members } = this.#node?.handle.view() ?? { members: [] };
+    return this.#options.identity.plain === 'refused' && members.every((one) => !isUp(one) || roundOf(one) === 2);
+  }
+
+  #look(): void {
+    if (this.#isOver) {
+      for (const done of this.#waiting) done();
+      this.#waiting.clear();
+    }
+    const [node, { identity }] = [this.#node, this.#options];
+    const { plain } = identity;
+    if (node === undefined || this.#isMoving || plain === 'refused') return;
+    const view = node.handle.view();
+    const notReady = lagging(view, plain);
+    const isLed = view.members.some((one) => isUp(one) && roundOf(one) > ROUNDS.indexOf(plain));
+    if (notReady.length === 0 && (isLed || this.#isWanted))
+      void this.#enter(node, plain === 'sent' ? 'accepted' : 'refused');
+    else this.#tell(notReady);
+  }
+
+  async #enter(node: RunningNode, round: PlainConnections): Promise<void> {
+    const { identity, dataDir, logger } = this.#options;
+    this.#isMoving = true;
+    try {
+      await node.onRound(round);
+      identity.treatPlain(round);
+      keepRound(dataDir, round);
+      await node.handle.setTags(new Map([[TAG_PLAIN, round]]));
+      if (round === 'refused') {
+        clearTimeout(this.#teller);
+        const text = 'this node now rejects connections without TLS, and all clients need a credential';
+        logger.log('info', 'security', { text });
+      }
+    } catch (error) {
+      logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
+    }
+    this.#isMoving = false;
+    this.#look();
+  }
+
+  #tell(notReady: readonly string[]): void {
+    const text =
+      notReady.length === 0
+        ? 'all nodes have a certificate: run "funkctl secure" to make them reject clients without one'
+        : `the cluster is not secured yet: ${notReady.join('; ')}`;
+    if (text === this.#text) return;
+    this.#text = text;
+    clearTimeout(this.#teller);
+    this.#teller = setTimeout(() => this.#options.logger.log('warn', 'security', { text }), SETTLED_MS).unref();
+  }
+}
+
+/** Undefined when the node was not secured in a running cluster. */
+export function keptRound(dataDir: string | undefined): PlainConnections | undefined {
+  if (dataDir === undefined) return undefined;
+  try {
+    const text = readFileSync(join(dataDir, FILE), 'utf8').trim();
+    return ROUNDS.find((round) => round === text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** A cluster that was created secured has no such file. */
+export function keepRound(dataDir: string | undefined, round: PlainConnections): void {
+  if (dataDir === undefined || (round === 'refused' && keptRound(dataDir) === undefined)) return;
+  makeDirectoryDurablySync(dataDir);
+  writeDurablySync(join(dataDir, FILE), `${round}\n`);
+}
+
+/** The one that is further. */
+export function laterRound(a: PlainConnections, b: PlainConnections): PlainConnections {
+  return ROUNDS.indexOf(a) > ROUNDS.indexOf(b) ? a : b;
+}
+
+/** -1 for a node without a certificate. */
+function roundOf({ tags }: MemberView): number {
+  return ROUNDS.findIndex((round) => round === tags.get(TAG_PLAIN));
+}
+
+function isUp({ status }: MemberView): boolean {
+  return status === 'alive';
+}
+
+/** Who would be shut out if this node went on, by what each needs. One that is down with a certificate finds out at its start how far the others are. */
+function lagging({ id, members, configuration }: NodeView, round: PlainConnections): readonly string[] {
+  const known = new Set<string>(members.map(({ name }) => name));
+  const silent = [...configuration.voters, ...configuration.learners].map(nodeIdOf).filter((name) => !known.has(name));
+  const found = members
+    .filter(({ name, status }) => name !== id && status !== 'left' && status !== 'leaving')
+    .map((one) => [one.name, needOf(one, round)] as const);
+  const all = [...found, ...silent.map((name) => [name, NEEDS.silent] as const)];
+  return Object.values(NEEDS).flatMap(([what, cure]) => {
+    const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => name);
+    return names.length === 0 ? [] : [`${what}: ${names.sort().join(', ')} (${cure})`];
+  });
+}
+
+function needOf(member: MemberView, round: PlainConnections): readonly [string, string] | undefined {
+  const at = roundOf(member);
+  if (at >= ROUNDS.indexOf(round) || (at >= 0 && !isUp(member))) return undefined;
+  if (at >= 0) return NEEDS.late;
+  if (!member.tags.has(TAG_ROLE)) return NEEDS.agent;
+  return isUp(member) ? NEEDS.certificate : NEEDS.down;
+}
+
+/** What is missing, and what to do. */
+const NEEDS = {
+  certificate: ['without a certificate', 'restart with a --token from "funkctl token create"'],
+  down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],
+  silent: ['not reachable', 'start with --token, or remove with "funkctl node rm"'],
+  agent: ['Serf agents', 'stop them until the cluster is secured, then give them its gossip key'],
+  late: ['about to use TLS', 'wait a moment'],
+} as const;

@@ -1,0 +1,181 @@
+/** What a secured node does with its identity while it runs: renews it, gives certificates to others, and secures the cluster that it has created. */
+import type { NodeConfig } from '../../config/node-config.ts';
+import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
+import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { AuthorityFollower } from './authority-follower.ts';
+import type { UserAccess } from '../../servers/access/user-access.ts';
+import type { ManagementServerOptions } from '../../servers/management/server.ts';
+import { CertificateRenewal } from './certificate-renewal.ts';
+import { checkClock } from '../clock-check.ts';
+import { ForeignClusters } from './foreign-clusters.ts';
+import { GossipKeys } from './gossip-keys.ts';
+import type { LocalNodeHandle } from '../local-node-handle.ts';
+import { LocalStoreAccess } from '../local-store-access.ts';
+import type { NodeLoop } from '../node-loop.ts';
+import { type NodeSecurity, openSecurity, type SecurityStart } from './open-security.ts';
+import { checkPeerCertificates } from './peer-certificates.ts';
+import { secureWhenLed } from './secure-cluster.ts';
+import { SecureRounds } from './secure-rounds.ts';
+
+const OPENS_NO_KEYS =
+  "a non-member's certificate does not grant access to keys: connect to another node with a user " +
+  'credential, or start this node with --role non-voter --no-shards and a token for that role';
+
+export interface RunningParts {
+  readonly handle: LocalNodeHandle;
+  readonly loop: NodeLoop;
+  readonly access: UserAccess;
+  /** With the present addresses of the node. */
+  readonly config: () => NodeConfig;
+}
+
+export class SecuredNode implements Disposable {
+  readonly #security: NodeSecurity;
+  readonly #rounds: SecureRounds;
+  readonly #logger: Logger;
+  readonly #isSilent: boolean;
+  readonly #now: () => number;
+  readonly #lifeMs: number | undefined;
+  readonly #peers: readonly Endpoint[];
+  #renewal: CertificateRenewal | undefined;
+  #follower: AuthorityFollower | undefined;
+  #endClockCheck: () => void = () => undefined;
+  #endPeerCheck: () => void = () => undefined;
+  #foreign: ForeignClusters | undefined;
+  #endSecuring: () => void = () => undefined;
+
+  private constructor(security: NodeSecurity, start: SecurityStart) {
+    const { logger, isSilent = false, now, dataDir, peers, certificateLifeMs } = start;
+    this.#isSilent = isSilent;
+    this.#lifeMs = certificateLifeMs;
+    this.#peers = peers;
+    this.#security = security;
+    this.#rounds = new SecureRounds({ identity: security.identity, dataDir, logger });
+    this.#logger = logger;
+    this.#now = now;
+  }
+
+  /** Undefined for a node that is not secured. Rejects as {@link openSecurity} does. */
+  static async open(start: SecurityStart): Promise<SecuredNode | undefined> {
+    const security = await openSecurity(start);
+    return security && new SecuredNode(security, start);
+  }
+
+  get identity(): CurrentIdentity {
+    return this.#security.identity;
+  }
+
+  /** The settings with what follows from the identity. */
+  get config(): NodeConfig {
+    return this.#security.config;
+  }
+
+  /** For a node that has no file with them. */
+  get gossipKeys(): readonly Uint8Array[] | undefined {
+    return this.#security.gossipKeys;
+  }
+
+  /** For the management server. */
+  serverParts(loop: NodeLoop): Required<Pick<ManagementServerOptions, 'identity' | 'issuer' | 'securing'>> {
+    return { identity: this.identity, issuer: this.#issuer(loop), securing: this.#rounds };
+  }
+
+  #issuer(loop: NodeLoop): CertificateIssuer {
+    const { keys, config } = this.#security;
+    return {
+      get authority() {
+        return keys.signing;
+      },
+      get nextAuthority() {
+        return keys.next;
+      },
+      prepareAuthority: async (next, { withGossipKey }) => {
+        keys.prepare(next);
+        return withGossipKey ? ((await this.#gossipKeysOf(loop)?.create()) ?? '') : '';
+      },
+      lifeMs: this.#lifeMs,
+      clusterName: config.clusterName,
+      get gossipKeys() {
+        return loop.cluster.gossipKeys;
+      },
+      isRemoved: (node) => loop.cluster.isRemoved(node),
+    };
+  }
+
+  /** Undefined if the keys are the user's own. */
+  #gossipKeysOf(loop: NodeLoop): GossipKeys | undefined {
+    const { checksOf, folder } = this.#security;
+    return checksOf('refused') === undefined ? undefined : new GossipKeys(loop, folder);
+  }
+
+  /** The node is part of gossip now. */
+  run({ handle, loop, access, config }: RunningParts): void {
+    const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
+    const { identity, isUnfinished, own, checksOf } = this.#security;
+    // A node that was removed while it was down never receives that entry, nor later changes of users.
+    let refusal: string | undefined;
+    const onRefused = (reason: string | undefined): void => {
+      refusal = reason;
+      follow();
+      if (reason !== undefined) loop.watches.end(reason);
+    };
+    const follow = (): void => {
+      // Others drop what it asks of them (`sender-rights.ts`), once they see its certificate. One of an authority of the user's own counts as a voter's.
+      const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
+      loop.keysRefusal = isLimited && identity.plain !== 'sent' ? OPENS_NO_KEYS : refusal;
+    };
+    follow();
+    identity.onChange(() => {
+      follow();
+      access.recheck();
+    });
+    this.#rounds.run({
+      handle,
+      onRound: (round) =>
+        new Promise((resolve) => {
+          const checks = checksOf(round);
+          if (checks === undefined) resolve();
+          else loop.request({ kind: 'checkGossip', ...checks }, () => resolve());
+        }),
+    });
+    this.#endClockCheck = checkClock(parts);
+    this.#foreign = new ForeignClusters({ ...parts, identity, isSilent: this.#isSilent });
+    // Another program renews certificates of the user's own.
+    const store = new LocalStoreAccess(loop);
+    if (own === undefined) {
+      const renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
+      this.#renewal = renewal;
+      const more = { peers: this.#peers, gossipKeys: this.#gossipKeysOf(loop) };
+      this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store, onRefused });
+    } else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
+    if (isUnfinished || own !== undefined) this.#endSecuring = secureWhenLed({ ...parts, store });
+  }
+
+  /** Gossip ports of nodes that have the name of this cluster. */
+  heard(endpoints: readonly Endpoint[]): void {
+    this.#foreign?.heard(endpoints);
+  }
+
+  /** Its certificate names the addresses of the node. */
+  async readdressed(): Promise<void> {
+    await this.#renewal?.renew();
+  }
+
+  /** Certificates of the user's own. Resolves with why their files are not used; undefined if they are, or there are none. */
+  async readAgain(): Promise<string | undefined> {
+    return await this.#security.own?.readAgain();
+  }
+
+  [Symbol.dispose](): void {
+    this.#security.own?.[Symbol.dispose]();
+    this.#rounds[Symbol.dispose]();
+    this.#follower?.[Symbol.dispose]();
+    this.#endClockCheck();
+    this.#endPeerCheck();
+    this.#renewal?.[Symbol.dispose]();
+    this.#foreign?.[Symbol.dispose]();
+    this.#endSecuring();
+  }
+}

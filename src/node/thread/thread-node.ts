@@ -1,0 +1,308 @@
+/** Runs a node in a worker thread: starts and ends the thread, and dispatches its messages. `node-worker.ts` is the other end. */
+import { MessageChannel, type Worker } from 'node:worker_threads';
+import { InvalidArgumentError } from '../../base/arguments.ts';
+import { unreachable } from '../../base/assert.ts';
+import type { ReloadReport } from '../../model/reload-report.ts';
+import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
+import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
+import type { ShardState } from '../../model/shard-map.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import * as handleErrors from '../../api/handle-errors.ts';
+import * as kvErrors from '../../api/kv/kv-errors.ts';
+import { ownershipMemory } from './shared-ownership.ts';
+import { HookOverError } from '../../model/ports/shard-hooks.ts';
+import { type ErrorClass, errorFrom } from './thread-failures.ts';
+import { type FromThread, type Question, type ThreadMemory, type ToThread, threadWords } from './thread-messages.ts';
+import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
+import { runtimeName } from '../../io/runtime.ts';
+import { SystemClock } from '../../io/system-clock.ts';
+import { ThreadClock } from './thread-clock.ts';
+import { startWorker } from '../../io/start-worker.ts';
+import { type WorkerSource, workerSource } from '../../io/worker-source.ts';
+import { ThreadNodeHandle } from './thread-node-handle.ts';
+import { ThreadEventReader } from './thread-event-queue.ts';
+import { SyncCalls } from './sync-calls.ts';
+import type { NodeThreadData } from '../node-worker.ts';
+import { EXIT_FAILED } from '../../model/exit-codes.ts';
+
+/** Errors that keep their class on the way between threads: those that `index.ts` exports. */
+const KNOWN_ERRORS: readonly ErrorClass[] = [
+  ConfigError,
+  NotRunningError,
+  InvalidArgumentError,
+  ...Object.values(handleErrors),
+  ...Object.values(kvErrors),
+];
+
+/** A thread that has not ended by then is terminated. Leaving takes 13 s at most, closing 8 s per part. */
+const STOP_MS = 60_000;
+
+export class ThreadNode implements NodeRunner {
+  readonly #config: NodeConfig;
+  readonly #hooks: NodeRunnerHooks;
+  readonly #body: WorkerSource;
+  readonly #memory: ThreadMemory = { ownership: ownershipMemory(), words: threadWords() };
+  readonly #reader: ThreadEventReader = new ThreadEventReader(this.#memory.words, () => this.#post({ kind: 'more' }));
+  readonly #hookCalls: Map<number, AbortController> = new Map();
+  readonly #loggers: Map<string, Logger> = new Map();
+  readonly #clock: SystemClock = new SystemClock();
+  #openedAtMs = 0;
+  #worker: Worker | undefined;
+  #syncCalls: SyncCalls | undefined;
+  #handle: ThreadNodeHandle | undefined;
+  #dataDir: string | undefined;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+  #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
+  #hasEnded = false;
+  #onGone: () => void = () => undefined;
+  /** Resolves when the thread has ended. */
+  readonly #gone: Promise<void> = new Promise((resolve) => {
+    this.#onGone = resolve;
+  });
+
+  /** `body`: the module that the thread runs. */
+  constructor(config: NodeConfig, hooks: NodeRunnerHooks, body: WorkerSource = workerSource('node')) {
+    this.#config = config;
+    this.#hooks = hooks;
+    this.#body = body;
+  }
+
+  get handle(): ThreadNodeHandle | undefined {
+    return this.#handle;
+  }
+
+  get dataDir(): string | undefined {
+    return this.#dataDir;
+  }
+
+  get material(): TlsMaterial | undefined {
+    const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'material' });
+    return answer?.kind === 'material' ? answer.material : undefined;
+  }
+
+  start(): Promise<void> {
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  heartbeat(): void {
+    this.#post({ kind: 'heartbeat' });
+  }
+
+  async reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
+    if (this.#handle === undefined) throw new NotRunningError('the node has not been started');
+    return await this.#handle.reload(config, problems);
+  }
+
+  async #start(): Promise<void> {
+    const settled = new Promise<void>((resolve, reject) => {
+      this.#started = { resolve, reject };
+    });
+    this.#open();
+    try {
+      await settled;
+    } catch (error) {
+      await this.#gone;
+      throw error;
+    }
+  }
+
+  #open(): void {
+    this.#openedAtMs = this.#clock.monotonic();
+    const questions = new MessageChannel();
+    const memory = this.#memory;
+    const data: NodeThreadData = {
+      config: this.#config,
+      hasLogger: this.#hooks.logger !== undefined,
+      hasReleaseHook: this.#hooks.onRelease !== undefined,
+      hasAcquireHook: this.#hooks.onAcquire !== undefined,
+      servesBeforeAcquired: this.#hooks.servesBeforeAcquired === true,
+      memory,
+      questions: questions.port2,
+    };
+    let worker: Worker;
+    try {
+      worker = startWorker(this.#body, { workerData: data, transferList: [questions.port2], name: 'funknode' });
+    } catch (cause) {
+      questions.port1.close();
+      this.#onGone();
+      throw unclonable(this.#config) ?? threadError(this.#body, cause);
+    }
+    this.#worker = worker;
+    this.#syncCalls = new SyncCalls(questions.port1, memory.words);
+    worker.on('message', (notice: FromThread) => {
+      this.#onNotice(notice);
+      this.#reader.taken(notice);
+    });
+    worker.on('error', (cause) => this.#break(threadError(this.#body, cause)));
+    worker.on('exit', (code) => {
+      this.#break(threadError(this.#body, `it exited with code ${code}`));
+      this.#syncCalls?.close();
+      this.#onGone();
+    });
+  }
+
+  async #stop(): Promise<void> {
+    // A start that fails closes everything by itself.
+    if (this.#worker === undefined) return;
+    this.#post({ kind: 'stop' });
+    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS);
+    await this.#gone;
+    clearTimeout(limit);
+  }
+
+  #post(message: ToThread): void {
+    if (!this.#hasEnded) this.#worker?.postMessage(message);
+  }
+
+  #onNotice(notice: FromThread): void {
+    switch (notice.kind) {
+      case 'running':
+        this.#run(notice);
+        return;
+      case 'started':
+        this.#started?.resolve();
+        return;
+      case 'startFailed':
+        this.#started?.reject(errorFrom(notice.failure, KNOWN_ERRORS));
+        return;
+      case 'event':
+        this.#hooks.onEvent(notice.event);
+        this.#handle?.deliver(notice.seq, notice.event);
+        return;
+      case 'release':
+        this.#callHook(notice.id, async (signal) => await this.#hooks.onRelease?.({ ...notice.call, signal }));
+        return;
+      case 'acquire':
+        this.#callHook(notice.id, async (signal) => {
+          await this.#hooks.onAcquire?.({ ...notice.call, signal });
+          return [];
+        });
+        return;
+      case 'reloadAsked':
+        void this.#reloadAsked(notice.id);
+        return;
+      case 'hookOver':
+        this.#hookCalls.get(notice.id)?.abort(new HookOverError(notice.reason));
+        return;
+      case 'log':
+        this.#loggerOf(notice.components)?.log(notice.level, notice.event, notice.fields);
+        return;
+      case 'answer':
+        this.#handle?.settle(notice.id, { value: notice.value });
+        return;
+      case 'failed':
+        this.#handle?.settle(notice.id, { error: errorFrom(notice.failure, KNOWN_ERRORS) });
+        return;
+      case 'ended':
+        this.#hasEnded = true;
+        this.#handle?.end(notice.last);
+        this.#endHooks();
+        // Everything is closed there; handles that a library left open must not keep the application's process alive.
+        void this.#worker?.terminate();
+        return;
+      default:
+        unreachable(notice);
+    }
+  }
+
+  #run(notice: Extract<FromThread, { kind: 'running' }>): void {
+    const sample = { beforeMs: this.#openedAtMs, nodeMs: notice.nowMs, afterMs: this.#clock.monotonic() };
+    const readNodeClock = (): number | undefined => {
+      const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'clock' });
+      return answer?.kind === 'clock' ? answer.nowMs : undefined;
+    };
+    const link = {
+      memory: this.#memory,
+      clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
+      post: (message: ToThread): void => this.#post(message),
+      read: (question: Question) => this.#syncCalls?.ask(question),
+    };
+    this.#handle = new ThreadNodeHandle(link, notice);
+    this.#dataDir = notice.dataDir;
+  }
+
+  /**
+   * Runs in this thread even without a hook: work that the application began after an `owns` in this turn of its event loop is over when this
+   * runs. So shards are released only after the application's turn, or its hook, has ended: as in one thread.
+   */
+  #callHook(id: number, call: (signal: AbortSignal) => Promise<readonly ShardState[] | undefined>): void {
+    const controller = new AbortController();
+    this.#hookCalls.set(id, controller);
+    const end = (failure: string | undefined, states: readonly ShardState[] = []): void => {
+      this.#hookCalls.delete(id);
+      this.#post({ kind: 'hookEnded', id, failure, states });
+    };
+    call(controller.signal).then(
+      (states) => end(undefined, states),
+      (error: unknown) => end(String(error)),
+    );
+  }
+
+  async #reloadAsked(id: number): Promise<void> {
+    try {
+      const report = await this.#hooks.onReloadAsked?.();
+      this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
+    } catch (error) {
+      this.#post({ kind: 'hookEnded', id, failure: String(error), states: [] });
+    }
+  }
+
+  #loggerOf(components: readonly string[]): Logger | undefined {
+    const [component, ...rest] = components.toReversed();
+    if (component === undefined) return this.#hooks.logger;
+    const key = components.join('/');
+    const known = this.#loggers.get(key);
+    if (known !== undefined) return known;
+    const made = this.#loggerOf(rest.toReversed())?.child(component);
+    if (made !== undefined) this.#loggers.set(key, made);
+    return made;
+  }
+
+  /** The thread has ended without `ended`, its last message. */
+  #break(error: NodeThreadError): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#started?.reject(error);
+    const event = { kind: 'stopped', reason: error.message, exitCode: EXIT_FAILED } as const;
+    this.#hooks.onEvent(event);
+    this.#handle?.deliver(Number.MAX_SAFE_INTEGER, event);
+    this.#handle?.end(undefined);
+    this.#endHooks();
+  }
+
+  #endHooks(): void {
+    for (const controller of this.#hookCalls.values()) controller.abort(new HookOverError('stopped'));
+  }
+}
+
+function threadError(source: WorkerSource, cause: unknown): NodeThreadError {
+  const message = cause instanceof Error ? cause.message : String(cause);
+  const place = 'file' in source ? String(source.file) : 'bundled';
+  return new NodeThreadError(`the node's thread (${place}) failed: ${message}`, { cause });
+}
+
+/** Names the settings that cannot go to another thread. */
+function unclonable(config: NodeConfig): ConfigError | undefined {
+  const names = Object.entries(config).flatMap(([name, value]) => {
+    try {
+      structuredClone(value);
+      return [];
+    } catch (error) {
+      if (error instanceof DOMException) return [name];
+      throw error;
+    }
+  });
+  if (names.length === 0) return undefined;
+  return new ConfigError(
+    names.map(
+      (name) => `${name}: only plain data can be passed to the node's thread; use thread 'caller' for other values`,
+    ),
+  );
+}

@@ -1,0 +1,179 @@
+/** A button that first shows what would happen, and does it after a second click. */
+import type { JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { ManagementRight } from '../../../model/access.ts';
+import type { Action } from '../view/actions.ts';
+import { countText } from '../view/times.ts';
+import { useAsked } from './asked.ts';
+import { ask } from './calls.ts';
+import { useKnown, useParts } from './hooks.ts';
+
+/** Whether the reader may change such things, and looks at the present. */
+export function useMay(right: ManagementRight): boolean {
+  const { caller, lookingAt } = useKnown();
+  return caller?.rights.includes(right) === true && lookingAt === undefined;
+}
+
+interface ActionButtonProps {
+  readonly action: Action;
+  /** Something is still missing. */
+  readonly isDisabled?: boolean;
+}
+
+export function ActionButton({ action, isDisabled = false }: ActionButtonProps): JSX.Element | null {
+  const { store } = useParts();
+  const { broken } = useKnown();
+  if (!useMay(action.right)) return null;
+  return (
+    <button
+      type="button"
+      class={action.typed === undefined ? 'action' : 'action grave'}
+      disabled={broken !== undefined || isDisabled}
+      onClick={() => store.propose(action)}
+    >
+      {action.name} …
+    </button>
+  );
+}
+
+/** In a column that is there only for those who may do it. */
+export function ActionCell({ action }: { readonly action: Action | undefined }): JSX.Element | null {
+  const may = useMay(action?.right ?? 'operate');
+  return may ? <td class="acts">{action !== undefined && <ActionButton action={action} />}</td> : null;
+}
+
+type Progress = { readonly kind: 'asked' | 'working' | 'done' } | { readonly kind: 'failed'; readonly problem: string };
+
+/** Part of the page and not of a view: what is done may take the button away. */
+export function ProposedAction(): JSX.Element | null {
+  const { store } = useParts();
+  const { action } = useKnown();
+  return action === undefined ? null : <ActionDialog action={action} onClose={() => store.propose(undefined)} />;
+}
+
+function ActionDialog({ action, onClose }: { readonly action: Action; readonly onClose: () => void }): JSX.Element {
+  const { store } = useParts();
+  const dialog = useRef<HTMLDialogElement>(null);
+  const closer = useRef<HTMLButtonElement>(null);
+  const [typed, setTyped] = useState('');
+  const [progress, setProgress] = useState<Progress>({ kind: 'asked' });
+  useEffect(() => dialog.current?.showModal(), []);
+  const perform = (): void => {
+    // The button that was pressed goes away.
+    closer.current?.focus();
+    setProgress({ kind: 'working' });
+    const asked = ask<{ readonly succeeded?: boolean }>(action.method, action.request);
+    asked
+      .finally(() => store.notePerformed())
+      .then(
+        ({ succeeded }) =>
+          setProgress(
+            succeeded === false && action.unlessSucceeded !== undefined
+              ? { kind: 'failed', problem: action.unlessSucceeded }
+              : { kind: 'done' },
+          ),
+        (error: Error) => setProgress({ kind: 'failed', problem: error.message }),
+      );
+  };
+  const isReady = action.typed === undefined || typed === action.typed;
+  return (
+    <dialog ref={dialog} onClose={onClose} aria-labelledby="action">
+      <h2 id="action">{action.name}</h2>
+      <p>{action.text}</p>
+      {action.plan !== undefined && progress.kind === 'asked' && <Plan question={action.plan} />}
+      <p class="same">
+        The same as <code>{action.command}</code>
+      </p>
+      {action.typed !== undefined && progress.kind === 'asked' && (
+        <label class="typed">
+          Type {action.typed} to confirm
+          <input
+            value={typed}
+            autocomplete="off"
+            spellcheck={false}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          />
+        </label>
+      )}
+      <p role="status" class={progress.kind}>
+        {progress.kind === 'working' && 'Under way …'}
+        {progress.kind === 'done' && 'Done.'}
+        {progress.kind === 'failed' && `Not done: ${progress.problem}`}
+      </p>
+      <div class="buttons">
+        <button ref={closer} type="button" class="action" onClick={() => dialog.current?.close()}>
+          {progress.kind === 'asked' ? 'Cancel' : 'Close'}
+        </button>
+        {progress.kind === 'asked' && (
+          <button
+            type="button"
+            class={action.typed === undefined ? 'main' : 'main grave'}
+            disabled={!isReady}
+            onClick={perform}
+          >
+            {action.name}
+          </button>
+        )}
+      </div>
+    </dialog>
+  );
+}
+
+interface PlanAnswer {
+  readonly moved: number;
+  readonly nodes: readonly { readonly nodeId: string; readonly before: number; readonly after: number }[];
+  readonly notes: readonly string[];
+}
+
+/** The cluster may change while the reader thinks. */
+const PLAN_MS = 4_000;
+/** Rows of the difference. */
+const NODES_MAX = 12;
+
+function Plan({ question }: { readonly question: object }): JSX.Element {
+  const { picture } = useKnown();
+  const { answer, problem } = useAsked<PlanAnswer>(() => ask('funk.v1.Node/PlanShards', question), {
+    inputs: [JSON.stringify(question)],
+    everyMs: PLAN_MS,
+  });
+  if (problem !== undefined) return <p class="quiet">No plan of the shards: {problem}</p>;
+  if (answer === undefined) return <p class="quiet">Planning …</p>;
+  const changed = answer.nodes.filter(({ before, after }) => before !== after);
+  if (changed.length === 0) return <p>No shard moves.</p>;
+  return (
+    <div class="plan">
+      {picture !== undefined && picture.node.pauses.length > 0 && (
+        <p>Moves are paused: what need not move does so when the pause ends.</p>
+      )}
+      {answer.moved === 0 ? (
+        <p>No shard moves, and the nodes have:</p>
+      ) : (
+        <p>
+          <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard moves' : 'shards move'}:
+        </p>
+      )}
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Node</th>
+            <th scope="col">Shards now</th>
+            <th scope="col">After</th>
+          </tr>
+        </thead>
+        <tbody>
+          {changed.slice(0, NODES_MAX).map(({ nodeId, before, after }) => (
+            <tr key={nodeId}>
+              <th scope="row">{nodeId}</th>
+              <td>{countText(before)}</td>
+              <td>{countText(after)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {changed.length > NODES_MAX && <p class="quiet">and {changed.length - NODES_MAX} more nodes</p>}
+      {answer.notes.map((note) => (
+        <p key={note}>{note}</p>
+      ))}
+    </div>
+  );
+}

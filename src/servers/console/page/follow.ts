@@ -1,0 +1,67 @@
+/** Reads the stream of changes of a node. It begins anew after a break, and says meanwhile why there is no news. */
+import type { PictureMessage } from '../view/messages.ts';
+
+/** The node sends something every two seconds. */
+const SILENCE_MS_MAX = 6_000;
+/** At once, then every second. */
+const AGAIN_MS = 1_000;
+const AT_ONCE_MS = 100;
+
+export interface Follower {
+  onMessage(message: PictureMessage): void;
+  /** `isRefused`: the node has answered, and will not show the cluster. */
+  onBreak(reason: string, how: { readonly isRefused: boolean }): void;
+}
+
+export async function followNode(follower: Follower): Promise<never> {
+  for (;;) {
+    const { hadNews, text, isRefused } = await readOnce(follower);
+    follower.onBreak(text, { isRefused });
+    await new Promise((resolve) => setTimeout(resolve, hadNews ? AT_ONCE_MS : AGAIN_MS));
+  }
+}
+
+interface Break {
+  readonly text: string;
+  readonly isRefused: boolean;
+  readonly hadNews: boolean;
+}
+
+async function readOnce(follower: Follower): Promise<Break> {
+  const aborter = new AbortController();
+  let hadNews = false;
+  let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
+  try {
+    const answer = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
+    if (!answer.ok || answer.body === null)
+      return { text: (await answer.text()).trim(), isRefused: answer.status < 500, hadNews };
+    const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+    let unread = '';
+    for (;;) {
+      const { value, done } = await reader.read();
+      if (done) return { text: 'the node has ended the connection', isRefused: false, hadNews };
+      hadNews = true;
+      clearTimeout(watchdog);
+      watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
+      const parts = (unread + value).split('\n\n');
+      unread = parts.pop() ?? '';
+      for (const part of parts)
+        if (part.startsWith('data: ')) follower.onMessage(JSON.parse(part.slice(6)) as PictureMessage);
+    }
+  } catch {
+    // Browsers do not say what was wrong.
+    return { text: 'the node does not answer', isRefused: false, hadNews };
+  } finally {
+    clearTimeout(watchdog);
+  }
+}
+
+/** The first of these that answers; undefined for none. Whether it is a node shows when the page is opened there. */
+export async function firstAnswering(origins: readonly string[]): Promise<string | undefined> {
+  const signal = AbortSignal.timeout(2_000);
+  const tries = origins.map(async (origin) => {
+    await fetch(`${origin}/healthz`, { mode: 'no-cors', cache: 'no-store', signal });
+    return origin;
+  });
+  return await Promise.any(tries).catch(() => undefined);
+}

@@ -1,0 +1,70 @@
+/** What several views need of the page's state. */
+import { createContext } from 'preact';
+import { useContext, useEffect, useState } from 'preact/hooks';
+import type { Colours } from '../view/colours.ts';
+import type { Known, Store } from './store.ts';
+
+export interface PageParts {
+  readonly store: Store;
+  readonly colours: Colours;
+}
+
+export const Parts: preact.Context<PageParts | undefined> = createContext<PageParts | undefined>(undefined);
+
+export function useParts(): PageParts {
+  const parts = useContext(Parts);
+  if (parts === undefined) throw new Error('the page gives each view its parts');
+  return parts;
+}
+
+export function useKnown(): Known {
+  const { store } = useParts();
+  const [known, setKnown] = useState(store.known);
+  useEffect(() => {
+    setKnown(store.known);
+    return store.subscribe(() => setKnown(store.known));
+  }, [store]);
+  return known;
+}
+
+/** By how many milliseconds the picture is older than what the reader has before them: ages go on while nothing changes. */
+export function useSinceHeard(heardAt: number, everyMs: number = 1_000): number {
+  const [now, setNow] = useState(performance.now());
+  useEffect(() => {
+    const timer = setInterval(() => setNow(performance.now()), everyMs);
+    return () => clearInterval(timer);
+  }, [everyMs]);
+  return Math.max(0, now - heardAt);
+}
+
+export interface Place {
+  /** `members` of `#/members?find=web`. */
+  readonly view: string;
+  /** `n1` of `#/member/n1`. */
+  readonly name: string;
+  readonly query: URLSearchParams;
+}
+
+export function placeOf(hash: string): Place {
+  const [path = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
+  const [view = '', name = ''] = path.split('/');
+  return { view, name: decoded(name), query: new URLSearchParams(query) };
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text; // typed by hand
+  }
+}
+
+export function usePlace(): Place {
+  const [place, setPlace] = useState(placeOf(location.hash));
+  useEffect(() => {
+    const follow = (): void => setPlace(placeOf(location.hash));
+    addEventListener('hashchange', follow);
+    return () => removeEventListener('hashchange', follow);
+  }, []);
+  return place;
+}

@@ -1,0 +1,133 @@
+/** The keys of the store by prefix. Values are shown when they are asked for. */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { type KeyPair, levelOf } from '../view/keys.ts';
+import { countText } from '../view/times.ts';
+import { useAsked } from './asked.ts';
+import { readTold } from './calls.ts';
+import { usePlace } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
+import { PresentAlone } from './present-alone.tsx';
+import { keysUnder, valueOf } from './store-keys.ts';
+
+const KEYS_MAX = 1_000;
+/** The node says when a key has changed; where it cannot, this is how often it is asked. */
+const ASK_MS = 30_000;
+/** Of what changes all the time, so many pictures are enough. */
+const REST_MS = 1_000;
+
+export function KeysView(): JSX.Element {
+  const prefix = usePlace().query.get('under') ?? '';
+  const { answer, problem, again } = useAsked(() => keysUnder(prefix, KEYS_MAX), {
+    inputs: [prefix],
+    everyMs: ASK_MS,
+  });
+  useChanges(prefix, answer?.revision, again);
+  const { folders, keys } = levelOf(answer?.pairs ?? [], prefix);
+  return (
+    <section class="panel keys" aria-labelledby="keys">
+      <div class="head">
+        <h1 id="keys">Keys</h1>
+        <p class="quiet" role="status">
+          {answer !== undefined && `${countText(answer.count)} here, revision ${answer.revision}`}
+        </p>
+      </div>
+      <PresentAlone what="Keys are shown" />
+      <div class="lookup">
+        <label for="under">Begin with</label>
+        <input
+          id="under"
+          type="search"
+          value={prefix}
+          placeholder="a prefix, such as shop/"
+          autocomplete="off"
+          spellcheck={false}
+          onInput={({ currentTarget }) => {
+            history.replaceState(null, '', hrefOf(currentTarget.value));
+            dispatchEvent(new HashChangeEvent('hashchange'));
+          }}
+        />
+        <output class="quiet">
+          {(answer?.count ?? 0) > KEYS_MAX
+            ? `The first ${countText(KEYS_MAX)} of them; a longer prefix shows others.`
+            : ''}
+        </output>
+      </div>
+      {problem !== undefined && <p role="alert">{problem}</p>}
+      {answer?.count === 0 && <p class="quiet">There is no such key.</p>}
+      <PlainTable heads={['Key', 'Revision', 'Writes', 'Lease', 'Value']}>
+        {folders.map(({ prefix: folder, count }) => (
+          <tr key={folder}>
+            <th scope="row">
+              <a href={hrefOf(folder)}>{folder}</a>
+            </th>
+            <td colSpan={4} class="quiet">
+              {countText(count)} {count === 1 ? 'key' : 'keys'}
+            </td>
+          </tr>
+        ))}
+        {keys.map((pair) => (
+          <KeyRow key={pair.key} pair={pair} />
+        ))}
+      </PlainTable>
+    </section>
+  );
+}
+
+/** Calls `onChange` when a key with the prefix has changed after `revision`. */
+function useChanges(prefix: string, revision: number | undefined, onChange: () => void): void {
+  useEffect(() => {
+    if (revision === undefined) return;
+    const over = new AbortController();
+    const path = `console/changed?under=${encodeURIComponent(prefix)}&after=${revision}`;
+    const follow = async (): Promise<void> => {
+      while (!over.signal.aborted) {
+        const { changed } = await readTold<{ changed: boolean }>(path, over.signal);
+        await new Promise((resolve) => setTimeout(resolve, REST_MS));
+        if (changed && !over.signal.aborted) return onChange();
+      }
+    };
+    follow().catch(() => undefined); // the view above says what is wrong
+    return () => over.abort();
+  }, [prefix, revision]);
+}
+
+function hrefOf(prefix: string): string {
+  return prefix === '' ? '#/keys' : `#/keys?under=${encodeURIComponent(prefix)}`;
+}
+
+function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair: KeyPair }): JSX.Element {
+  const [isShown, setShown] = useState(false);
+  return (
+    <tr>
+      <th scope="row">{key}</th>
+      <td>{modRevision}</td>
+      <td>{countText(version)}</td>
+      <td>{lease === '0' ? 'none' : BigInt.asUintN(64, BigInt(lease)).toString(16)}</td>
+      <td>
+        {!isShown ? (
+          <button
+            type="button"
+            class="action small"
+            aria-label={`Show the value of ${key}`}
+            onClick={() => setShown(true)}
+          >
+            Show
+          </button>
+        ) : (
+          <Value name={key} revision={modRevision} />
+        )}
+      </td>
+    </tr>
+  );
+}
+
+/** Read again whenever the key is written. */
+function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
+  const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'the key is gone', {
+    inputs: [revision],
+    everyMs: 0,
+  });
+  // A long one is scrolled, also by the keyboard.
+  return <pre tabIndex={0}>{problem ?? answer ?? '…'}</pre>;
+}

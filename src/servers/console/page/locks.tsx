@@ -1,0 +1,130 @@
+/** Locks, elections and jobs: who has them and for how long, and who waits. */
+import type { JSX } from 'preact';
+import type { RoomsMessage, ToldPlace, ToldRoom } from '../view/places.ts';
+import { releaseAction } from '../view/placement-actions.ts';
+import { clockText, countText } from '../view/times.ts';
+import { ActionCell, useMay } from './action-button.tsx';
+import { useAsked } from './asked.ts';
+import { readTold } from './calls.ts';
+import { useKnown, useSinceHeard } from './hooks.ts';
+import { GroupedTable } from './plain-table.tsx';
+import { PresentAlone } from './present-alone.tsx';
+
+const ASK_MS = 5_000;
+
+const KINDS: Readonly<Record<string, readonly [title: string, word: string]>> = {
+  lock: ['Lock', 'lock'],
+  election: ['Election', 'leadership of'],
+  singleton: ['Job of one process', 'job'],
+  semaphore: ['Semaphore', 'permit of'],
+  'read-write-lock': ['Lock for readers or a writer', 'lock'],
+  schedule: ['Planned job', 'job'],
+  once: ['Job that is done once', 'job'],
+  etcd: ['Lock or election of an etcd client', 'lock'],
+};
+
+interface Told extends RoomsMessage {
+  readonly at: number;
+}
+
+async function askRooms(): Promise<Told> {
+  return { ...(await readTold<RoomsMessage>('console/rooms')), at: performance.now() };
+}
+
+export function LocksView(): JSX.Element {
+  const { performed } = useKnown();
+  const { answer, problem } = useAsked(askRooms, { inputs: [performed], everyMs: ASK_MS });
+  const age = useSinceHeard(answer?.at ?? 0);
+  const mayRelease = useMay('operate');
+  return (
+    <section class="panel" aria-labelledby="locks">
+      <div class="head">
+        <h1 id="locks">Locks, elections and jobs</h1>
+        {answer !== undefined && answer.firstKeys > 0 && (
+          <p class="quiet">Of the first {countText(answer.firstKeys)} keys of the store; there are more.</p>
+        )}
+      </div>
+      <PresentAlone what="Locks are shown" />
+      {problem !== undefined && <p role="alert">{problem}</p>}
+      {answer?.rooms.length === 0 && <p class="quiet">Nobody holds a lock, leads an election or runs a job.</p>}
+      {answer !== undefined && answer.rooms.length > 0 && (
+        <GroupedTable
+          heads={['Name', 'Who has it', 'Fencing token', 'Time left', 'Who waits', ...(mayRelease ? ['Action'] : [])]}
+        >
+          {answer.rooms.map((room) => (
+            <RoomRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
+          ))}
+        </GroupedTable>
+      )}
+      {answer !== undefined && answer.rooms.length > 0 && (
+        <p class="quiet why">
+          Time left: until others get it if the process does not renew its lease. Living processes do so after a third
+          of the time.
+        </p>
+      )}
+    </section>
+  );
+}
+
+interface RoomProps {
+  readonly room: ToldRoom;
+  /** Milliseconds since the node was asked. */
+  readonly age: number;
+}
+
+/** One line for each that has it. */
+function RoomRows({ room, age }: RoomProps): JSX.Element {
+  const { kind, namespace, name, places, more, lastRun } = room;
+  const [title, word] = KINDS[kind] ?? [kind, kind];
+  const having = places.filter(({ standing }) => standing !== 'waits');
+  const waiting = places
+    .filter(({ standing }) => standing === 'waits')
+    .map(({ by }) => by || 'a process without a name');
+  const rows = having.length === 0 ? [undefined] : having;
+  return (
+    <tbody class="group">
+      {rows.map((place, at) => (
+        <tr key={place?.key ?? ''}>
+          {at === 0 && (
+            <th scope="rowgroup" rowSpan={rows.length}>
+              {name}
+              <span class="kind">
+                {title}
+                {namespace !== '' && ` in ${namespace}`}
+              </span>
+            </th>
+          )}
+          <td>
+            {place === undefined ? 'nobody' : place.by || 'a process without a name'}
+            {place?.standing === 'perhaps' && <span class="kind">or waits, if there are fewer permits</span>}
+            {lastRun !== '' && <span class="kind">{lastRunText(lastRun, place !== undefined)}</span>}
+          </td>
+          <td>{place?.token}</td>
+          <td class="rate">{place !== undefined && leftOf(place, age)}</td>
+          {at === 0 && (
+            <td rowSpan={rows.length}>
+              {waiting.length + more === 0 ? 'nobody' : waiting.join(', ')}
+              {more > 0 && ` and ${countText(more)} more`}
+            </td>
+          )}
+          <ActionCell action={place && releaseAction(`${word} ${name}`, place)} />
+        </tr>
+      ))}
+    </tbody>
+  );
+}
+
+function leftOf({ leftSeconds, ttlSeconds }: ToldPlace, age: number): string {
+  if (leftSeconds === undefined) return 'not known';
+  return `${Math.max(0, Math.round(leftSeconds - age / 1_000))} of ${ttlSeconds} s`;
+}
+
+/** `2026-01-31T05:00:00.000Z done` */
+function lastRunText(text: string, isRunning: boolean): string {
+  const [at = '', state] = text.split(' ');
+  const time = Date.parse(at);
+  if (Number.isNaN(time)) return '';
+  return isRunning
+    ? `run of ${clockText(time)}`
+    : `last run ${clockText(time)}, ${state === 'done' ? 'done' : 'not done'}`;
+}

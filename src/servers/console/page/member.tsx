@@ -1,0 +1,129 @@
+/** One member: what it publishes of itself, and what the answering node knows of it. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { actionsFor, weightAction } from '../view/actions.ts';
+import { type MemberRow, rowsOf } from '../view/member-rows.ts';
+import type { Picture } from '../view/picture.ts';
+import { ageText, countText } from '../view/times.ts';
+import { ActionButton } from './action-button.tsx';
+import { useKnown, usePlace } from './hooks.ts';
+import { PresentAlone } from './present-alone.tsx';
+import { OthersWords, OwnWords } from './sayings.tsx';
+
+export function MemberView(): JSX.Element | null {
+  const { picture } = useKnown();
+  const { name } = usePlace();
+  if (picture === undefined) return null;
+  const row = rowsOf(picture).find((one) => one.name === name);
+  if (row === undefined)
+    return (
+      <section class="panel">
+        <h1>{name}</h1>
+        <p>{picture.node.id} knows no member of this name.</p>
+        <p>
+          <a href="#/members">All members</a>
+        </p>
+      </section>
+    );
+  const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
+  const endpoints = tags.filter(([tag]) => tag.startsWith('ep.'));
+  const others = tags.filter(([tag]) => !tag.startsWith('ep.'));
+  return (
+    <section class="panel" aria-labelledby="member">
+      <p class="back">
+        <a href="#/members">All members</a>
+      </p>
+      <div class="head">
+        <h1 id="member">{row.name}</h1>
+        <Actions row={row} picture={picture} />
+      </div>
+      <dl class="facts">
+        <div>
+          <dt>State</dt>
+          <dd>
+            <span class={`state ${row.status}`}>{row.status}</span>
+          </dd>
+          <dd class="note">known for {ageText(picture.now - row.since)}</dd>
+        </div>
+        <div>
+          <dt>Role</dt>
+          <dd>{row.role}</dd>
+          <dd class="note">{row.zone === '' ? 'no zone' : `zone ${row.zone}`}</dd>
+        </div>
+        <div>
+          <dt>Shards</dt>
+          <dd>{countText(row.shards)}</dd>
+          <dd class="note">of {countText(picture.map?.shardCount ?? 0)}</dd>
+        </div>
+        <div>
+          <dt>Address of gossip</dt>
+          <dd class="small">{row.address}</dd>
+          <dd class="note">{row.service === '' ? 'no service' : `service ${row.service}`}</dd>
+        </div>
+      </dl>
+      <PresentAlone what="What it says and what others say of it are shown" />
+      <div class="columns even">
+        <OwnWords name={row.name} />
+        <OthersWords name={row.name} picture={picture} />
+        <Pairs title="Endpoints" pairs={endpoints.map(([tag, value]) => [tag.slice('ep.'.length), value])} />
+        <Pairs title="Tags" pairs={others} />
+      </div>
+    </section>
+  );
+}
+
+function Actions({ row, picture }: { readonly row: MemberRow; readonly picture: Picture }): JSX.Element {
+  const [weight, setWeight] = useState('');
+  const { caller } = useKnown();
+  const { permit } = picture.node;
+  const mayOperate = caller?.rights.includes('operate') === true;
+  return (
+    <div class="actions">
+      {mayOperate && row.status === 'alive' && (
+        <label>
+          Weight{' '}
+          <input
+            type="number"
+            min="0.01"
+            max="1000"
+            step="any"
+            value={weight}
+            placeholder="1"
+            onInput={({ currentTarget }) => setWeight(currentTarget.value)}
+          />
+        </label>
+      )}
+      {Number(weight) > 0 && <ActionButton action={weightAction(row.name, Number(weight))} />}
+      {actionsFor(row, permit?.node === row.name ? permit.holder : undefined).map((action) => (
+        <ActionButton key={action.name} action={action} />
+      ))}
+    </div>
+  );
+}
+
+interface PairsProps {
+  readonly title: string;
+  readonly pairs: readonly (readonly [name: string, value: string])[];
+}
+
+function Pairs({ title, pairs }: PairsProps): JSX.Element {
+  return (
+    <div>
+      <h2>{title}</h2>
+      {pairs.length === 0 ? (
+        <p class="quiet">None.</p>
+      ) : (
+        <table class="pairs">
+          <tbody>
+            {pairs.map(([name, value]) => (
+              <tr key={name}>
+                <th scope="row">{name}</th>
+                <td>{value}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </div>
+  );
+}

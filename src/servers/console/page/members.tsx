@@ -1,0 +1,183 @@
+/** All members. The filter is in the address, so it can be sent to others. */
+import type { JSX } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { factsOfTags } from '../../../model/verdict.ts';
+import { type Column, filtered, isOfVitals, type MemberRow, rowsOf, sorted } from '../view/member-rows.ts';
+import { ageText, countText, msText } from '../view/times.ts';
+import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
+import { useKnown, usePlace } from './hooks.ts';
+import { PresentAlone } from './present-alone.tsx';
+import { Rows } from './rows.tsx';
+import { useVitals } from './use-vitals.ts';
+
+const ASK_MS = 5_000;
+
+const TITLES: readonly (readonly [column: Column, title: string])[] = [
+  ['name', 'Name'],
+  ['status', 'State'],
+  ['role', 'Role'],
+  ['shards', 'Shards'],
+  ['lease', 'Lease age'],
+  ['delay', 'Loop delay'],
+  ['room', 'Disk room'],
+  ['version', 'Version'],
+  ['zone', 'Zone'],
+  ['service', 'Service'],
+  ['address', 'Address'],
+  ['since', 'Known for'],
+];
+
+export function MembersView(): JSX.Element | null {
+  const { picture } = useKnown();
+  const { query } = usePlace();
+  const [find, by] = [query.get('find') ?? '', query.get('by') ?? 'name'];
+  const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
+  const isDown = by.startsWith('-');
+  const all = useMemo(
+    () => (picture === undefined ? [] : rowsOf(picture)),
+    [picture?.members, picture?.map, picture?.node],
+  );
+  const found = useMemo(() => filtered(all, find), [all, find]);
+  const [inSight, setInSight] = useState<readonly string[]>([]);
+  const isFew = found.length <= VITALS_NAMES_MAX;
+  const vitals = useVitals(isFew && isOfVitals(column) ? found.map(({ name }) => name) : inSight, ASK_MS);
+  const rows = useMemo(() => sorted(found, { column, isDown }, vitals), [found, column, isDown, vitals]);
+  if (picture === undefined) return null;
+  return (
+    <section class="panel" aria-labelledby="members">
+      <div class="head">
+        <h1 id="members">Members</h1>
+        <p class="quiet" role="status">
+          {rows.length === all.length
+            ? `${countText(all.length)} known`
+            : `${countText(rows.length)} of ${countText(all.length)}`}
+        </p>
+      </div>
+      <div class="lookup">
+        <label for="find">Filter</label>
+        <input
+          id="find"
+          type="search"
+          value={find}
+          placeholder="web  zone:a  rack=7  -status:alive"
+          autocomplete="off"
+          spellcheck={false}
+          onInput={({ currentTarget }) => goTo({ find: currentTarget.value, by })}
+        />
+        <output class="quiet">Words must all fit. The address of this page keeps the filter.</output>
+      </div>
+      <PresentAlone what="Lease age, loop delay, disk room and version are shown" />
+      {isOfVitals(column) && !isFew && (
+        <p class="present" role="status">
+          Only members that were in sight have been asked. To sort all by this column, filter for {VITALS_NAMES_MAX} or
+          fewer.
+        </p>
+      )}
+      <Rows
+        label="Members"
+        rows={rows}
+        keyOf={({ name }) => name}
+        onSight={setInSight}
+        header={
+          <div class="row header" role="row" aria-rowindex={1}>
+            {TITLES.map(([name, title]) => (
+              <div
+                key={name}
+                class={name}
+                role="columnheader"
+                aria-sort={name !== column ? 'none' : isDown ? 'descending' : 'ascending'}
+              >
+                <button
+                  type="button"
+                  onClick={() => goTo({ find, by: name === column && !isDown ? `-${name}` : name })}
+                >
+                  {title}
+                  <span aria-hidden="true">{name !== column ? '' : isDown ? ' ▾' : ' ▴'}</span>
+                </button>
+              </div>
+            ))}
+          </div>
+        }
+      >
+        {(row) => (
+          <KeptCells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />
+        )}
+      </Rows>
+    </section>
+  );
+}
+
+interface VitalsProps {
+  readonly row: MemberRow;
+  /** Null: it tells none. Undefined: it has not been asked yet. */
+  readonly vitals: Vitals | null | undefined;
+}
+
+/** Marked is what the member itself takes for trouble. */
+function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
+  const { room, ailment } = factsOfTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
+  const unknown = vitals === undefined ? '…' : DASH;
+  return (
+    <>
+      <div class={vitals?.holdsLease === false ? 'lease failed' : 'lease'} role="cell">
+        {vitals ? leaseText(vitals) : unknown}
+      </div>
+      <div class={ailment === 'loop' ? 'delay failed' : 'delay'} role="cell">
+        {vitals ? msText(vitals.loopDelayMs) : unknown}
+      </div>
+      <div class={room === '' ? 'room' : 'room failed'} role="cell">
+        {vitals?.freeBytes === undefined ? room || unknown : bytesText(vitals.freeBytes)}
+      </div>
+      <div class="version" role="cell">
+        {vitals?.version ?? unknown}
+      </div>
+    </>
+  );
+}
+
+/** While the table is scrolled, rows that stay are not drawn anew. */
+function KeptCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
+  return useMemo(
+    () => <Cells row={row} vitals={vitals} now={now} />,
+    [...Object.values(row), vitals, ageText(now - row.since)],
+  );
+}
+
+function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
+  return (
+    <>
+      <div class="name" role="cell">
+        <a href={`#/member/${encodeURIComponent(row.name)}`}>{row.name}</a>
+      </div>
+      <div class="status" role="cell">
+        <span class={`state ${row.status}`}>{row.status}</span>
+      </div>
+      <div class="role" role="cell">
+        {row.role}
+      </div>
+      <div class="shards" role="cell">
+        {countText(row.shards)}
+      </div>
+      <VitalsCells row={row} vitals={vitals} />
+      <div class="zone" role="cell">
+        {row.zone}
+      </div>
+      <div class="service" role="cell">
+        {row.service}
+      </div>
+      <div class="address" role="cell">
+        {row.address}
+      </div>
+      <div class="since" role="cell">
+        {ageText(now - row.since)}
+      </div>
+    </>
+  );
+}
+
+/** Typing does not fill the history of the browser. */
+function goTo({ find, by }: { readonly find: string; readonly by: string }): void {
+  const query = new URLSearchParams({ ...(find !== '' && { find }), ...(by !== 'name' && { by }) }).toString();
+  history.replaceState(null, '', `#/members${query === '' ? '' : `?${query}`}`);
+  dispatchEvent(new HashChangeEvent('hashchange'));
+}

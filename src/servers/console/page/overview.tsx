@@ -1,0 +1,166 @@
+/** The first view: is all well, and if not, what is to be done? */
+import type { JSX } from 'preact';
+import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
+import { type ClusterFacts, findingsOf, type Finding, spareVoters } from '../../../model/verdict.ts';
+import { factsOf, type Picture } from '../view/picture.ts';
+import { ageText, countText } from '../view/times.ts';
+import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';
+import { Fact } from './fact.tsx';
+import { useKnown, useSinceHeard } from './hooks.ts';
+import { newestHappenings } from './store.ts';
+import { ShardsPanel } from './shards-panel.tsx';
+import { Timeline } from './timeline.tsx';
+import { useVitals } from './use-vitals.ts';
+
+export function Overview(): JSX.Element | null {
+  const { picture } = useKnown();
+  if (picture === undefined) return null;
+  const facts = factsOf(picture);
+  return (
+    <>
+      <Verdict facts={facts} />
+      <Facts picture={picture} facts={facts} />
+      <div class="columns">
+        <ShardsPanel picture={picture} />
+        <Timeline />
+      </div>
+    </>
+  );
+}
+
+const RECENT_MS = 15_000;
+const RECENT_MAX = 3;
+
+const WORDS: Readonly<Record<Finding['severity'], string>> = {
+  fault: 'Trouble',
+  warning: 'Warning',
+  notice: 'Note',
+  well: 'All is well',
+};
+
+function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
+  const [worst, ...others] = findingsOf(facts);
+  return (
+    <section class={`verdict ${worst.severity}`} aria-labelledby="verdict">
+      <div role="status">
+        <p class="word">{WORDS[worst.severity]}</p>
+        <h1 id="verdict">{worst.text}</h1>
+        <Advice finding={worst} />
+      </div>
+      <Recent />
+      {others.length > 0 && (
+        <ul>
+          {others.map((finding) => (
+            <li key={finding.text} class={finding.severity}>
+              <b>{WORDS[finding.severity]}:</b> {finding.text} <Advice finding={finding} />
+            </li>
+          ))}
+        </ul>
+      )}
+    </section>
+  );
+}
+
+/** A new leader or map is there before gossip is sure who has died: the reader learns of it at once. */
+function Recent(): JSX.Element | null {
+  const { past, heardAt, picture, lookingAt } = useKnown();
+  const now = (picture?.wall ?? 0) + useSinceHeard(heardAt);
+  const recent = newestHappenings(past).filter(({ at }) => now - at < RECENT_MS);
+  if (recent.length === 0 || lookingAt !== undefined) return null;
+  return (
+    <p class="recent">
+      <b>Just now:</b>{' '}
+      {recent
+        .slice(0, RECENT_MAX)
+        .map(({ text }) => text)
+        .join('; ')}
+      .
+    </p>
+  );
+}
+
+function Advice({ finding: { advice, forMs } }: { readonly finding: Finding }): JSX.Element {
+  const { heardAt } = useKnown();
+  const age = useSinceHeard(heardAt);
+  // A name in the command may contain the separator, too.
+  const [text, command] = advice.split(/: (funkctl .*)/s);
+  return (
+    <span class="advice">
+      {forMs !== undefined && <span class="since">For {ageText(forMs + age)}. </span>}
+      {text}
+      {command !== undefined && (
+        <>
+          : <code>{command}</code>
+        </>
+      )}
+    </span>
+  );
+}
+
+function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: ClusterFacts }): JSX.Element {
+  const { node, map } = picture;
+  const alive = facts.members.filter(({ status }) => status === 'alive').length;
+  const failed = facts.members.filter(({ status }) => status === 'failed').length;
+  const spare = spareVoters(facts);
+  const served = (map?.shardCount ?? 0) - facts.unserved;
+  return (
+    <dl class="facts">
+      <Fact name="Leader" note={`term ${node.term}`}>
+        {node.leader === '' ? 'none' : <a href={`#/member/${encodeURIComponent(node.leader)}`}>{node.leader}</a>}
+      </Fact>
+      <Fact name="Voters" note={spare < 0 ? 'no majority' : `${spare === 0 ? 'none' : spare} may be lost`}>
+        {node.voters.length}
+      </Fact>
+      <Fact name="Members alive" note={failed === 0 ? 'none has failed' : `${failed} failed`}>
+        <a href="#/members">{countText(alive)}</a>
+      </Fact>
+      <Fact
+        name="Shards"
+        note={
+          facts.pauses !== undefined && facts.pauses.length > 0
+            ? 'moves are paused'
+            : node.isMoving
+              ? 'moves under way'
+              : facts.unserved > 0
+                ? `${countText(served)} have a live owner`
+                : 'none moves'
+        }
+      >
+        {map === undefined ? 'none yet' : countText(map.shardCount)}
+      </Fact>
+      <Fact name="Restart permit" note={node.permit === null ? 'nobody restarts' : `held by ${node.permit.holder}`}>
+        {node.permit?.node ?? 'free'}
+      </Fact>
+      <AskedFacts picture={picture} />
+    </dl>
+  );
+}
+
+const VITALS_MS = 60_000;
+
+/** Versions and certificates are not in gossip. Of a large cluster, the voters and some others are asked. */
+function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Picture }): JSX.Element {
+  const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
+  const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
+  const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
+  const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
+  const told = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
+  const versions = [...new Set([node.version, ...told])].sort();
+  const asked =
+    told.length >= nodes.length ? 'on all nodes' : `on ${Math.max(1, told.length)} of ${countText(nodes.length)} nodes`;
+  const next =
+    nextCertificate(known) ?? (node.certificate && { name: node.id, leftMs: node.certificate.endsAt - wall });
+  return (
+    <>
+      <Fact
+        name={versions.length === 1 ? 'Version' : 'Versions'}
+        note={older === 0 ? asked : `${countText(older)} still on 0.1.0`}
+      >
+        {versions.join(', ')}
+      </Fact>
+      <Fact name="Certificates" note={next === null ? 'not encrypted' : `${next.name} ends first`}>
+        {next === null ? 'none' : ageText(next.leftMs)}
+      </Fact>
+    </>
+  );
+}

@@ -1,0 +1,265 @@
+/** Where shards go: pauses of moves, shards that are kept on a node, weights, and the number of shards. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SettingsPart } from '../view/messages.ts';
+import type { Picture } from '../view/picture.ts';
+import {
+  defaultWeightAction,
+  endResizeAction,
+  includeAction,
+  pauseAction,
+  pinAction,
+  resizeAction,
+  resumeAction,
+  spanIn,
+  spanText,
+  unpinAction,
+} from '../view/placement-actions.ts';
+import { countText, leftText } from '../view/times.ts';
+import { ActionButton, ActionCell, useMay } from './action-button.tsx';
+import { useKnown, useSinceHeard } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
+
+const SHARDS_MAX = 65_535;
+/** As `funkctl` takes them. */
+const TIMES: Readonly<Record<string, number>> = {
+  '15m': 900_000,
+  '1h': 3_600_000,
+  '2h': 7_200_000,
+  '8h': 28_800_000,
+  '24h': 86_400_000,
+};
+
+export function PlacementView(): JSX.Element | null {
+  const { picture } = useKnown();
+  if (picture === undefined) return null;
+  const { settings } = picture.node;
+  return (
+    <section class="panel parts" aria-labelledby="placement">
+      <h1 id="placement">Where shards go</h1>
+      <Pauses picture={picture} />
+      {settings === null ? (
+        <p class="quiet">{picture.node.id} keeps no settings of the shards. A voter shows them.</p>
+      ) : (
+        <>
+          <Pins picture={picture} settings={settings} />
+          <Weights settings={settings} />
+        </>
+      )}
+      <Count picture={picture} />
+    </section>
+  );
+}
+
+interface PartProps {
+  readonly title: string;
+  readonly text: ComponentChildren;
+  readonly children?: ComponentChildren;
+}
+
+function Part({ title, text, children }: PartProps): JSX.Element {
+  const id = title.toLowerCase().replaceAll(' ', '-');
+  return (
+    <section aria-labelledby={id}>
+      <h2 id={id}>{title}</h2>
+      <p>{text}</p>
+      {children}
+    </section>
+  );
+}
+
+function Pauses({ picture: { node, now } }: { readonly picture: Picture }): JSX.Element {
+  const { caller, heardAt } = useKnown();
+  const age = useSinceHeard(heardAt);
+  const [reason, setReason] = useState('');
+  const [time, setTime] = useState('2h');
+  const holder = caller?.user || 'console';
+  const wanted = { holder, reason: reason.trim(), time, forMs: TIMES[time] ?? 0 };
+  return (
+    <Part
+      title="Moves"
+      text={
+        node.pauses.length === 0
+          ? 'Shards and votes move as needed. A pause keeps them where they are, such as during a repair of the network; only what must move does.'
+          : 'Voluntary moves are paused. Shards of nodes that die or are drained still move.'
+      }
+    >
+      {node.pauses.length > 0 && (
+        <List heads={['Paused by', 'Reason', 'Ends in']}>
+          {node.pauses.map((pause) => (
+            <tr key={pause.holder}>
+              <th scope="row">{pause.holder}</th>
+              <td>{pause.reason}</td>
+              <td>{leftText(pause.endsAt - now - age)}</td>
+              <ActionCell action={resumeAction(pause.holder)} />
+            </tr>
+          ))}
+        </List>
+      )}
+      <Form>
+        <label>
+          Reason
+          <input value={reason} placeholder="new switch in rack 2" maxLength={200} onInput={typed(setReason)} />
+        </label>
+        <label>
+          For
+          <select value={time} onChange={({ currentTarget }) => setTime(currentTarget.value)}>
+            {Object.keys(TIMES).map((one) => (
+              <option key={one}>{one}</option>
+            ))}
+          </select>
+        </label>
+        <ActionButton action={pauseAction(wanted)} isDisabled={wanted.reason === ''} />
+      </Form>
+    </Part>
+  );
+}
+
+function Count({ picture: { map } }: { readonly picture: Picture }): JSX.Element | null {
+  const [text, setText] = useState('');
+  if (map === undefined) return null;
+  const { shardCount, nextShardCount } = map;
+  const count = /^\d{1,5}$/.test(text) ? Number(text) : 0;
+  const isFit = count > 0 && count <= SHARDS_MAX && count !== shardCount;
+  if (nextShardCount > 0)
+    return (
+      <Part
+        title="Number of shards"
+        text={`The number changes from ${countText(shardCount)} to ${countText(nextShardCount)}. Until you finish, the old and the new shards both have owners.`}
+      >
+        <Form>
+          <ActionButton action={endResizeAction('done', nextShardCount)} />
+          <ActionButton action={endResizeAction('abort', nextShardCount)} />
+        </Form>
+      </Part>
+    );
+  return (
+    <Part title="Number of shards" text={`There are ${countText(shardCount)} shards.`}>
+      <Form>
+        <label>
+          New number
+          <input inputMode="numeric" value={text} placeholder={String(shardCount * 2)} onInput={typed(setText)} />
+        </label>
+        <ActionButton action={resizeAction(count)} isDisabled={!isFit} />
+        {text !== '' && !isFit && <Wrong text={`Another whole number from 1 to ${countText(SHARDS_MAX)}.`} />}
+      </Form>
+    </Part>
+  );
+}
+
+interface SettingsProps {
+  readonly settings: SettingsPart;
+}
+
+function Pins({ picture, settings: { pins } }: SettingsProps & { readonly picture: Picture }): JSX.Element | null {
+  const [text, setText] = useState('');
+  const [node, setNode] = useState('');
+  const { map, members } = picture;
+  if (map === undefined) return null;
+  const span = spanIn(text, map.shardCount);
+  const isKnown = members.some(({ name }) => name === node);
+  return (
+    <Part
+      title="Pinned shards"
+      text={pins.length === 0 ? 'Every shard may be on any node.' : 'These shards are kept on a node.'}
+    >
+      {pins.length > 0 && (
+        <List heads={['Shards', 'Node']}>
+          {pins.map((pin) => (
+            <tr key={pin.from}>
+              <th scope="row">{spanText(pin)}</th>
+              <td>{pin.node}</td>
+              <ActionCell action={unpinAction(pin)} />
+            </tr>
+          ))}
+        </List>
+      )}
+      <Form>
+        <label>
+          Shards
+          <input value={text} placeholder="7 or 0-99" onInput={typed(setText)} />
+        </label>
+        <label>
+          Node
+          <input value={node} list="nodes" placeholder={map.owners[0]?.node} onInput={typed(setNode)} />
+        </label>
+        <datalist id="nodes">
+          {map.owners.map((owner) => (
+            <option key={owner.node} value={owner.node} />
+          ))}
+        </datalist>
+        <ActionButton
+          action={pinAction(span ?? { from: 0, to: 0 }, node)}
+          isDisabled={span === undefined || !isKnown}
+        />
+        {text !== '' && span === undefined && (
+          <Wrong text={`A shard or a range, from 0 to ${countText(map.shardCount - 1)}.`} />
+        )}
+        {span !== undefined && node !== '' && !isKnown && <Wrong text="There is no such node." />}
+      </Form>
+    </Part>
+  );
+}
+
+function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Element {
+  const isEven = weights.length === 0 && excluded.length === 0;
+  return (
+    <Part
+      title="Weights"
+      text={
+        <>
+          {isEven ? 'Each node has the share that it was started with.' : 'The share of these nodes is set.'} To change
+          one, open its page among the <a href="#/members">members</a>.
+        </>
+      }
+    >
+      {!isEven && (
+        <List heads={['Node', 'Weight']}>
+          {weights.map(({ node, weight }) => (
+            <tr key={node}>
+              <th scope="row">{node}</th>
+              <td>{weight}</td>
+              <ActionCell action={defaultWeightAction(node)} />
+            </tr>
+          ))}
+          {excluded.map((node) => (
+            <tr key={`without ${node}`}>
+              <th scope="row">{node}</th>
+              <td>gets no shards</td>
+              <ActionCell action={includeAction(node)} />
+            </tr>
+          ))}
+        </List>
+      )}
+    </Part>
+  );
+}
+
+/** The last column has the actions. */
+function List({
+  heads,
+  children,
+}: {
+  readonly heads: readonly string[];
+  readonly children: ComponentChildren;
+}): JSX.Element {
+  const shown = useMay('operate') ? [...heads, 'Action'] : heads;
+  return <PlainTable heads={shown}>{children}</PlainTable>;
+}
+
+/** For those who may change something. */
+function Form({ children }: { readonly children: ComponentChildren }): JSX.Element | null {
+  return useMay('operate') ? <div class="form">{children}</div> : null;
+}
+
+function Wrong({ text }: { readonly text: string }): JSX.Element {
+  return (
+    <span class="failed" role="status">
+      {text}
+    </span>
+  );
+}
+
+function typed(take: (text: string) => void): (event: { readonly currentTarget: HTMLInputElement }) => void {
+  return ({ currentTarget }) => take(currentTarget.value);
+}

@@ -1,0 +1,126 @@
+/** Requests that routers of the application have sent to owners of shards, as they report them to their node. */
+import type { JSX } from 'preact';
+import { useMemo, useRef } from 'preact/hooks';
+import type { RoutingStats } from '../../../model/node-stats.ts';
+import { TAG_FEATURES } from '../../../model/tags.ts';
+import { type Flow, flowsBetween, type RoutingSample } from '../view/routing-flows.ts';
+import { countText, msText } from '../view/times.ts';
+import { DASH } from '../view/vitals.ts';
+import { useAsked } from './asked.ts';
+import { readTold } from './calls.ts';
+import { Fact } from './fact.tsx';
+import { useKnown, usePlace } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
+import { PresentAlone } from './present-alone.tsx';
+
+const ASK_MS = 2_000;
+/** Rates are of so many answers: routers report once a second, so those of two would jump. */
+const SAMPLES_MAX = 6;
+const HEADS = ['To', 'Service', 'Each second', 'Requests', 'Waits', 'Mean wait', 'Sent again', 'Errors'];
+
+export function RoutingView(): JSX.Element | null {
+  const { picture } = useKnown();
+  const from = usePlace().name || (picture?.node.id ?? '');
+  const options = useMemo(
+    () =>
+      picture?.members
+        .filter(({ name, status, tags }) => name === from || (status === 'alive' && TAG_FEATURES in tags))
+        .map(({ name }) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
+        )),
+    [picture?.members, from],
+  );
+  return (
+    <section class="panel routing" aria-labelledby="routing">
+      <div class="head">
+        <h1 id="routing">Routed requests</h1>
+        <div class="actions">
+          <label for="from">Sent by</label>
+          <select
+            id="from"
+            value={from}
+            onChange={({ currentTarget }) => location.replace(`#/routing/${encodeURIComponent(currentTarget.value)}`)}
+          >
+            {options}
+          </select>
+        </div>
+      </div>
+      <PresentAlone what="Counts are shown" />
+      <Flows key={from} from={from} />
+    </section>
+  );
+}
+
+function Flows({ from }: { readonly from: string }): JSX.Element {
+  const samples = useRef<readonly RoutingSample[]>([]);
+  const { answer, problem } = useAsked(
+    async () => {
+      const stats = await readTold<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
+      const sample = { at: performance.now(), stats };
+      samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
+      return { stats, flows: flowsBetween(samples.current[0], sample) };
+    },
+    { inputs: [], everyMs: ASK_MS },
+  );
+  if (problem !== undefined) return <p class="failed">No counts: {problem}.</p>;
+  if (answer === undefined) return <p class="quiet">Asking {from} …</p>;
+  const { stats, flows } = answer;
+  if (flows.length === 0) return <p class="quiet">No router of an application has reported a request to {from}.</p>;
+  const { waiting, waits, retries, refusals } = stats;
+  const most = Math.max(1, ...flows.map(({ perSecond = 0 }) => perSecond));
+  return (
+    <>
+      <dl class="facts">
+        <Fact name="Waiting now" note="for an owner of their shard">
+          {countText(waiting)}
+        </Fact>
+        <Fact name="Mean wait" note={`of ${countText(waits.count)} waits`}>
+          {meanText(1_000 * waits.sum, waits.count)}
+        </Fact>
+        <Fact name="Sent again" note="since the node started">
+          {countText(retries)}
+        </Fact>
+        <Fact
+          name="Refused"
+          note={refusals.map(({ reason, count }) => `${reason} ${countText(count)}`).join(', ') || 'none'}
+        >
+          {countText(refusals.reduce((sum, { count }) => sum + count, 0))}
+        </Fact>
+      </dl>
+      <PlainTable heads={HEADS}>
+        {flows.map((flow) => (
+          <FlowRow key={`${flow.service} ${flow.destination}`} flow={flow} most={most} />
+        ))}
+      </PlainTable>
+    </>
+  );
+}
+
+function FlowRow({ flow, most }: { readonly flow: Flow; readonly most: number }): JSX.Element {
+  const { service, count, perSecond, waits, waitedMs, retries, errors, errorsPerSecond = 0, lastError } = flow;
+  const destination = flow.destination || 'no owner';
+  return (
+    <tr>
+      <th scope="row">{destination}</th>
+      <td>{service}</td>
+      <td>
+        <meter min={0} max={most} value={perSecond ?? 0} aria-label={`to ${destination}`} />{' '}
+        {perSecond?.toFixed(1) ?? '…'}
+      </td>
+      <td>{countText(count)}</td>
+      <td>{countText(waits)}</td>
+      <td>{meanText(waitedMs, waits)}</td>
+      <td>{countText(retries)}</td>
+      <td class={errorsPerSecond > 0 ? 'failed' : undefined}>
+        {countText(errors)}
+        {errors > 0 && ` (${errorsPerSecond > 0 ? `${errorsPerSecond.toFixed(1)} a second, ` : ''}last: ${lastError})`}
+      </td>
+    </tr>
+  );
+}
+
+function meanText(sumMs: number, count: number): string {
+  return count === 0 ? DASH : msText(sumMs / count);
+}

@@ -1,0 +1,164 @@
+/** What a member says of itself, beside what others say of it. Each is asked by the node of the page. */
+import type { JSX } from 'preact';
+import type { Picture } from '../view/picture.ts';
+import { ageText, countText } from '../view/times.ts';
+import { type Asked, useAsked } from './asked.ts';
+import { ask } from './calls.ts';
+
+/** Each question needs a connection between two nodes. */
+const ASK_MS = 10_000;
+const WITNESSES_MAX = 5;
+
+/** Of `funk.v1.Status`. */
+interface Status {
+  readonly state: string;
+  readonly stateForMs: number;
+  readonly role: string;
+  readonly term: number;
+  readonly leaderId: string;
+  readonly shardsOwned: number;
+  readonly holdsLease: boolean;
+  readonly appliedIndex: number;
+  readonly room: string;
+  readonly ailment: string;
+  readonly version: string;
+  readonly loopDelayMs: number;
+  readonly certificateEndsInMs: number;
+}
+
+export function OwnWords({ name }: { readonly name: string }): JSX.Element {
+  const { answer, problem } = useAsked(
+    () => ask<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
+    { inputs: [name], everyMs: ASK_MS },
+  );
+  return (
+    <div>
+      <h2>What it says of itself</h2>
+      {problem !== undefined ? (
+        <p class="failed">It does not say anything: {problem}</p>
+      ) : answer === undefined ? (
+        <p class="quiet">Asking it …</p>
+      ) : (
+        <table class="pairs">
+          <tbody>
+            {linesOf(answer).map(([title, text]) => (
+              <tr key={title}>
+                <th scope="row">{title}</th>
+                <td>{text}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </div>
+  );
+}
+
+function linesOf(status: Status): readonly (readonly [title: string, text: string])[] {
+  const { room, ailment, certificateEndsInMs: certificateMs } = status;
+  return [
+    ['State', `${status.state} for ${ageText(status.stateForMs)}`],
+    ['Role', `${status.role}, term ${status.term}`],
+    ['Leader', status.leaderId || 'none'],
+    ['Lease', status.holdsLease ? 'held: it may serve shards' : 'none: it serves no shards'],
+    ['Shards', countText(status.shardsOwned)],
+    ['Log applied', `up to ${countText(status.appliedIndex)}`],
+    ['Loop delay', `${status.loopDelayMs.toFixed(1)} ms, 99 of 100`],
+    ['Disk', room === 'enough' || room === '' ? 'has room' : `room is ${room}`],
+    ...(ailment === '' ? [] : [['Trouble', ailment === 'disk' ? 'writes hang' : 'the machine is overloaded'] as const]),
+    ...(certificateMs === 0 ? [] : [['Certificate', `ends in ${ageText(certificateMs)}`] as const]),
+    ['Version', status.version || 'older than 0.2.0'],
+  ];
+}
+
+interface Witness {
+  readonly name: string;
+  /** Undefined: it knows no such member. */
+  readonly state: string | undefined;
+  /** -1 for never. */
+  readonly heardMsAgo: number;
+  readonly seconds: number | undefined;
+  readonly problem?: string;
+}
+
+interface Told {
+  readonly serfState: string;
+  readonly heardMsAgo: number;
+}
+
+async function askWitness(name: string, about: string): Promise<Witness> {
+  const trip = ask<{ seconds: number }>('funk.v1.Node/RoundTrip', { from: name, to: about }).then(
+    ({ seconds }) => seconds,
+    () => undefined,
+  );
+  try {
+    const { members } = await ask<{ members: Told[] }>('funk.v1.Node/ListMembers', { name: quoted(about) }, name);
+    const [found] = members;
+    return { name, state: found?.serfState, heardMsAgo: found?.heardMsAgo ?? -1, seconds: await trip };
+  } catch (error) {
+    const problem = error instanceof Error ? error.message : String(error);
+    return { name, state: undefined, heardMsAgo: -1, seconds: await trip, problem };
+  }
+}
+
+/** For a pattern. */
+function quoted(text: string): string {
+  return text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
+}
+
+/** The node of the page, then voters, then others. */
+function witnessesOf({ node, members }: Picture, about: string): readonly string[] {
+  const rank = (name: string): number => (name === node.id ? 0 : node.voters.includes(name) ? 1 : 2);
+  return members
+    .filter(({ name, status, tags }) => name !== about && status === 'alive' && tags['ep.clusterfunk.management'])
+    .map(({ name }) => name)
+    .sort((a, b) => rank(a) - rank(b))
+    .slice(0, WITNESSES_MAX);
+}
+
+export function OthersWords({ name, picture }: { readonly name: string; readonly picture: Picture }): JSX.Element {
+  const witnesses = witnessesOf(picture, name);
+  const told: Asked<readonly Witness[]> = useAsked(
+    () => Promise.all(witnesses.map((witness) => askWitness(witness, name))),
+    { inputs: [name, witnesses.join()], everyMs: ASK_MS },
+  );
+  return (
+    <div>
+      <h2>What others say of it</h2>
+      {witnesses.length === 0 ? (
+        <p class="quiet">No other node answers.</p>
+      ) : (
+        <table class="list">
+          <thead>
+            <tr>
+              <th scope="col">Node</th>
+              <th scope="col">State</th>
+              <th scope="col">Heard</th>
+              <th scope="col">Round trip</th>
+            </tr>
+          </thead>
+          <tbody>
+            {(told.answer ?? []).map((witness) => (
+              <tr key={witness.name}>
+                <th scope="row">{witness.name}</th>
+                {witness.problem === undefined ? (
+                  <>
+                    <td>
+                      <span class={`state ${witness.state ?? ''}`}>{witness.state || 'not known'}</span>
+                    </td>
+                    <td>{witness.heardMsAgo < 0 ? 'never' : `${ageText(witness.heardMsAgo)} ago`}</td>
+                  </>
+                ) : (
+                  <td colSpan={2} class="failed">
+                    {witness.problem}
+                  </td>
+                )}
+                <td>{witness.seconds === undefined ? 'not known' : `${(witness.seconds * 1_000).toFixed(2)} ms`}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </div>
+  );
+}

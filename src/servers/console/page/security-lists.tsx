@@ -1,0 +1,129 @@
+/** For admins: who may do what, and when the certificates of the voters end. */
+import type { ComponentChildren, JSX } from 'preact';
+import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
+import type { Picture } from '../view/picture.ts';
+import { ageText } from '../view/times.ts';
+import { type Asked, useAsked } from './asked.ts';
+import { ask } from './calls.ts';
+import { PlainTable } from './plain-table.tsx';
+
+/** Each question of an admin stands in the audit log: they are asked once, and again when the reader wants it. */
+export const ONCE = { inputs: [], everyMs: 0 } as const;
+
+const RIGHTS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
+const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
+
+interface ToldListProps {
+  readonly title: string;
+  readonly asked: Asked<readonly unknown[]>;
+  readonly heads: readonly string[];
+  /** The rows. */
+  readonly children: ComponentChildren;
+}
+
+export function ToldList({ title, asked, heads, children }: ToldListProps): JSX.Element {
+  const { answer, problem, again } = asked;
+  return (
+    <>
+      <div class="head below">
+        <h2>{title}</h2>
+        <button type="button" class="action small" aria-label={`${title}: read again`} onClick={again}>
+          Read again
+        </button>
+      </div>
+      {problem !== undefined && <p role="alert">{problem}</p>}
+      {answer?.length === 0 && <p class="quiet">None.</p>}
+      {answer !== undefined && answer.length > 0 && <PlainTable heads={heads}>{children}</PlainTable>}
+    </>
+  );
+}
+
+interface User {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly hasPassword: boolean;
+}
+
+interface Role {
+  readonly name: string;
+  readonly keys: readonly string[];
+}
+
+interface Users {
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+}
+
+function rightOf({ roles }: User): ManagementRight | undefined {
+  return RIGHTS.find((right) => roles.includes(MANAGEMENT_ROLES[right]));
+}
+
+export function UserList(): JSX.Element {
+  const asked = useAsked(() => ask<Users>('funk.v1.Security/ListUsers', {}), ONCE);
+  const { users = [], roles = [] } = asked.answer ?? {};
+  const keysOf = new Map(roles.map(({ name, keys }) => [name, keys]));
+  return (
+    <ToldList
+      title="Users"
+      asked={{ ...asked, answer: asked.answer?.users }}
+      heads={['Name', 'Right', 'Keys of the store', 'Password']}
+    >
+      {users.map((user) => (
+        <tr key={user.name}>
+          <th scope="row">{user.name}</th>
+          <td>{rightOf(user) ?? 'none'}</td>
+          <td>
+            {rightOf(user) === 'admin'
+              ? 'all'
+              : user.roles
+                  .filter((role) => !RESERVED.includes(role))
+                  .map((role) => `${role}: ${keysOf.get(role)?.join(', ') || 'none'}`)
+                  .join('; ') || 'none'}
+          </td>
+          <td>{user.hasPassword ? 'yes' : 'no'}</td>
+        </tr>
+      ))}
+    </ToldList>
+  );
+}
+
+interface Certificate {
+  readonly name: string;
+  readonly endsInMs: number;
+  readonly isOverdue: boolean;
+  readonly problem?: string;
+}
+
+interface StatusAnswer {
+  readonly status: { readonly certificateEndsInMs: number; readonly certificateIsOverdue: boolean };
+}
+
+async function certificateOf(name: string): Promise<Certificate> {
+  try {
+    const { status } = await ask<StatusAnswer>('funk.v1.Node/GetStatus', {}, name);
+    return { name, endsInMs: status.certificateEndsInMs, isOverdue: status.certificateIsOverdue };
+  } catch (error) {
+    return { name, endsInMs: 0, isOverdue: false, problem: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+/** The next one to end comes first. */
+export function CertificateList({ picture }: { readonly picture: Picture }): JSX.Element {
+  const asked = useAsked(async () => {
+    const found = await Promise.all(picture.node.voters.map(certificateOf));
+    return found.sort((a, b) => a.endsInMs - b.endsInMs);
+  }, ONCE);
+  return (
+    <ToldList title="Certificates of the voters" asked={asked} heads={['Node', 'Ends in', 'Renewal']}>
+      {asked.answer?.map(({ name, endsInMs, isOverdue, problem }) => (
+        <tr key={name}>
+          <th scope="row">{name}</th>
+          <td>{problem === undefined ? ageText(endsInMs) : 'not known'}</td>
+          <td class={isOverdue || problem !== undefined ? 'failed' : ''}>
+            {problem ?? (isOverdue ? 'it is not renewed: see the log of the node' : 'by itself')}
+          </td>
+        </tr>
+      ))}
+    </ToldList>
+  );
+}

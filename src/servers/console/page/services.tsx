@@ -1,0 +1,35 @@
+/** The services of the cluster, and where their endpoints are. */
+import type { JSX } from 'preact';
+import { rowsOf } from '../view/member-rows.ts';
+import { type Service, servicesOf } from '../view/services.ts';
+import { useKnown } from './hooks.ts';
+import { PlainTable } from './plain-table.tsx';
+
+export function ServicesView(): JSX.Element | null {
+  const { picture } = useKnown();
+  if (picture === undefined) return null;
+  const services = servicesOf(rowsOf(picture));
+  return (
+    <section class="panel" aria-labelledby="services">
+      <h1 id="services">Services</h1>
+      <PlainTable heads={['Service', 'Alive', 'Zones', 'Endpoints']}>
+        {services.map((service) => (
+          <ServiceRow key={service.name} service={service} />
+        ))}
+      </PlainTable>
+    </section>
+  );
+}
+
+function ServiceRow({ service: { name, alive, known, zones, endpoints } }: { readonly service: Service }): JSX.Element {
+  return (
+    <tr>
+      <th scope="row">
+        <a href={`#/members?find=${encodeURIComponent(`service:${name}`)}`}>{name === '' ? 'none' : name}</a>
+      </th>
+      <td>{alive === known ? alive : `${alive} of ${known}`}</td>
+      <td>{zones.map(([zone, count]) => `${count} in ${zone === '' ? 'no zone' : zone}`).join(', ')}</td>
+      <td>{endpoints.join(', ')}</td>
+    </tr>
+  );
+}

@@ -1,0 +1,134 @@
+/** One cell for each shard. */
+import type { JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Colours } from '../view/colours.ts';
+import { type ShardPicture, shardAt } from '../view/picture.ts';
+import { countText } from '../view/times.ts';
+import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
+
+interface CanvasProps {
+  readonly map: ShardPicture;
+  /** Per owner: what its shards are coloured by. */
+  readonly groups: readonly string[];
+  /** The others are drawn pale. */
+  readonly lit: string | undefined;
+  readonly marked: number | undefined;
+  /** A moment ago; they are drawn low. */
+  readonly moved: readonly number[];
+  readonly colours: Colours;
+}
+
+const HEIGHT = 300;
+const PALE = 0.18;
+
+export function ShardCanvas(props: CanvasProps): JSX.Element {
+  const { map } = props;
+  const canvas = useRef<HTMLCanvasElement>(null);
+  const width = useWidth(canvas);
+  const [pointed, setPointed] = useState<number>();
+  const grid = gridFor(map.shardCount, { width, height: HEIGHT });
+  const lit = props.lit ?? (pointed === undefined ? undefined : props.groups[map.ownerOf[pointed] ?? 0]);
+  useEffect(() => {
+    if (canvas.current !== null && width > 0) draw(canvas.current, grid, { ...props, lit });
+  }, [width, map, lit, props.marked, props.moved, props.groups.join()]);
+  const found = pointed === undefined ? undefined : shardAt(map, pointed);
+  return (
+    <div class="grid">
+      <canvas
+        ref={canvas}
+        role="img"
+        aria-label={`${map.shardCount} shards, coloured by their owners; the list below has their numbers`}
+        onMouseMove={({ offsetX: x, offsetY: y }) => setPointed(shardUnder(grid, { x, y }, map.shardCount))}
+        onMouseLeave={() => setPointed(undefined)}
+      />
+      <p class="under quiet" aria-hidden="true">
+        {found === undefined
+          ? props.moved.length === 0
+            ? 'Point at a shard to see whose it is.'
+            : `${countText(props.moved.length)} ${props.moved.length === 1 ? 'shard has' : 'shards have'} just moved: drawn low.`
+          : `Shard ${found.shard}: ${found.owner}, epoch ${found.epoch}`}
+      </p>
+    </div>
+  );
+}
+
+/** In pixels of the page; 0 before it is laid out. */
+function useWidth(canvas: { readonly current: HTMLCanvasElement | null }): number {
+  const [width, setWidth] = useState(0);
+  useEffect(() => {
+    const around = canvas.current?.parentElement;
+    if (around === null || around === undefined) return;
+    const observer = new ResizeObserver(() => setWidth(Math.floor(around.clientWidth)));
+    observer.observe(around);
+    setWidth(Math.floor(around.clientWidth));
+    return () => observer.disconnect();
+  }, []);
+  return width;
+}
+
+function draw(
+  canvas: HTMLCanvasElement,
+  grid: ShardGrid,
+  { map, groups, lit, marked, moved, colours }: CanvasProps,
+): void {
+  const { columns, rows, cell, gap } = grid;
+  const scale = Math.max(1, Math.round(devicePixelRatio));
+  const [width, height] = [columns * cell, rows * cell];
+  canvas.width = width * scale;
+  canvas.height = height * scale;
+  canvas.style.width = `${width}px`;
+  canvas.style.height = `${height}px`;
+  const context = canvas.getContext('2d');
+  if (context === null) return;
+  const inks = inksOf(groups.map((group) => colours.of(group, lit === undefined || lit === group ? 1 : PALE)));
+  context.scale(scale, scale);
+  context.imageSmoothingEnabled = false;
+  context.drawImage(smallPicture(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);
+  if (gap > 0) {
+    for (let x = cell - gap; x < width; x += cell) context.clearRect(x, 0, gap, height);
+    for (let y = cell - gap; y < height; y += cell) context.clearRect(0, y, width, gap);
+  }
+  if (marked !== undefined && marked < map.shardCount) mark(context, grid, marked, getComputedStyle(canvas).color);
+}
+
+/** Colours of CSS as pixels. */
+function inksOf(styles: readonly string[]): Uint32Array {
+  const width = Math.max(1, styles.length);
+  const context = new OffscreenCanvas(width, 1).getContext('2d', { willReadFrequently: true });
+  if (context === null) return new Uint32Array();
+  for (const [at, style] of styles.entries()) {
+    context.fillStyle = style;
+    context.fillRect(at, 0, 1, 1);
+  }
+  return new Uint32Array(context.getImageData(0, 0, width, 1).data.buffer);
+}
+
+/** Two pixels for each shard, one above the other: a rectangle for each takes longer than a frame. */
+function smallPicture(
+  { columns, rows }: ShardGrid,
+  { ownerOf, shardCount }: ShardPicture,
+  inks: Uint32Array,
+  low: readonly number[],
+): OffscreenCanvas {
+  const image = new ImageData(columns, 2 * rows);
+  const pixels = new Uint32Array(image.data.buffer);
+  const upperOf = (shard: number): number => 2 * shard - (shard % columns);
+  for (let shard = 0; shard < shardCount; shard++) {
+    const ink = inks[ownerOf[shard] ?? 0] ?? 0;
+    pixels[upperOf(shard)] = ink;
+    pixels[upperOf(shard) + columns] = ink;
+  }
+  for (const shard of low) pixels[upperOf(shard)] = 0;
+  const small = new OffscreenCanvas(image.width, image.height);
+  small.getContext('2d')?.putImageData(image, 0, 0);
+  return small;
+}
+
+function mark(context: CanvasRenderingContext2D, { columns, cell }: ShardGrid, shard: number, colour: string): void {
+  const [x, y] = [(shard % columns) * cell + cell / 2, Math.floor(shard / columns) * cell + cell / 2];
+  context.strokeStyle = colour;
+  context.lineWidth = 2;
+  context.beginPath();
+  context.arc(x, y, cell / 2 + 5, 0, 2 * Math.PI);
+  context.stroke();
+}

@@ -1,0 +1,147 @@
+/** Who owns which shard: the picture, the owners, and the way from a key to its owner. */
+import type { JSX } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { shardOfString } from '../../../model/shard-functions.ts';
+import { movedBetween } from '../view/happenings.ts';
+import { loadsOf, type Picture, shardAt, type ShardPicture } from '../view/picture.ts';
+import { TAG_ZONE } from '../../../model/tags.ts';
+import { countText } from '../view/times.ts';
+import { useKnown, useParts } from './hooks.ts';
+import { ShardCanvas } from './shard-canvas.tsx';
+
+/** In the list beside the picture; all are among the members. */
+const OWNERS_MAX = 60;
+
+const GROUPINGS = ['owner', 'zone', 'load'] as const;
+type Grouping = (typeof GROUPINGS)[number];
+
+/** For so long a shard is shown as moved. */
+const MOVED_MS = 10_000;
+
+export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Element {
+  const { colours } = useParts();
+  const [grouping, setGrouping] = useState<Grouping>('owner');
+  const [key, setKey] = useState('');
+  const [lit, setLit] = useState<string>();
+  const { past } = useKnown();
+  const { map } = picture;
+  const before = past.findLast(({ picture: { wall } }) => wall <= picture.wall - MOVED_MS) ?? past[0];
+  const moved = useMemo(() => movedSince(before?.picture.map, map), [before?.picture.map, map]);
+  if (map === undefined)
+    return (
+      <section class="panel shards">
+        <h2>Shards</h2>
+        <p class="quiet">There is no shard map yet.</p>
+      </section>
+    );
+  const groups = groupsOf(picture, map, grouping);
+  const shard = shardFor(key, map);
+  const counts = new Map<string, number>();
+  for (const [owner, group] of groups.entries()) counts.set(group, (counts.get(group) ?? 0) + (map.counts[owner] ?? 0));
+  const names = [...counts].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
+  return (
+    <section class="panel shards" aria-labelledby="shards">
+      <div class="head">
+        <h2 id="shards">Shards</h2>
+        <fieldset class="choice">
+          <legend>Coloured by</legend>
+          {GROUPINGS.map((one) => (
+            <label key={one}>
+              <input type="radio" name="grouping" checked={grouping === one} onChange={() => setGrouping(one)} />
+              {one}
+            </label>
+          ))}
+        </fieldset>
+      </div>
+      <LookUp map={map} text={key} shard={shard} onInput={setKey} />
+      <ShardCanvas map={map} groups={groups} lit={lit} marked={shard} moved={moved} colours={colours} />
+      <ul class="owners" aria-label={`Shards by ${grouping}`}>
+        {names.slice(0, OWNERS_MAX).map(([name, count]) => (
+          <li key={name}>
+            <button
+              type="button"
+              aria-pressed={lit === name}
+              onMouseEnter={() => setLit(name)}
+              onMouseLeave={() => setLit(undefined)}
+              onFocus={() => setLit(name)}
+              onBlur={() => setLit(undefined)}
+            >
+              <i style={{ background: colours.of(name) }} />
+              <span>{name}</span> <b>{countText(count)}</b>
+            </button>
+          </li>
+        ))}
+        {names.length > OWNERS_MAX && (
+          <li>
+            <a href="#/members">and {names.length - OWNERS_MAX} more</a>
+          </li>
+        )}
+      </ul>
+    </section>
+  );
+}
+
+function movedSince(old: ShardPicture | undefined, map: ShardPicture | undefined): readonly number[] {
+  const isSame = old?.version === map?.version || old?.shardCount !== map?.shardCount;
+  return old === undefined || map === undefined || isSame ? [] : movedBetween(old, map);
+}
+
+function groupsOf({ members, node: { settings } }: Picture, map: ShardPicture, grouping: Grouping): readonly string[] {
+  if (grouping === 'owner') return map.owners.map(({ node }) => node);
+  if (grouping === 'load') return loadsOf(map, settings?.costs ?? []).map(loadText);
+  const zones = new Map(members.map(({ name, tags }) => [name, tags[TAG_ZONE]]));
+  return map.owners.map(({ node }) => zones.get(node) ?? 'no zone');
+}
+
+function loadText(load: number): string {
+  const percent = Math.round(load * 20) * 5;
+  return percent === 100 ? 'as the mean' : `${percent} % of the mean`;
+}
+
+/** `#17` is the number of a shard; everything else a key. */
+function shardFor(text: string, { shardCount }: ShardPicture): number | undefined {
+  if (text === '') return undefined;
+  const number = /^#(\d+)$/.exec(text)?.[1];
+  return number === undefined ? shardOfString(text, shardCount) : Number(number);
+}
+
+interface LookUpProps {
+  readonly map: ShardPicture;
+  readonly text: string;
+  readonly shard: number | undefined;
+  readonly onInput: (text: string) => void;
+}
+
+function LookUp({ map, text, shard, onInput }: LookUpProps): JSX.Element {
+  const found = shard === undefined ? undefined : shardAt(map, shard);
+  return (
+    <div class="lookup">
+      <label for="key">Find the owner of a key</label>
+      <input
+        id="key"
+        type="search"
+        value={text}
+        placeholder="cart-17, or #42 for a shard"
+        autocomplete="off"
+        spellcheck={false}
+        onInput={({ currentTarget }) => onInput(currentTarget.value)}
+      />
+      <output for="key">
+        {shard === undefined ? (
+          <span class="quiet">As your service gives it to shardOfString.</span>
+        ) : found === undefined ? (
+          `There are shards 0 to ${map.shardCount - 1}.`
+        ) : (
+          <>
+            Shard <b>{found.shard}</b>, owned by{' '}
+            <a href={`#/member/${encodeURIComponent(found.owner)}`}>
+              <b>{found.owner}</b>
+            </a>
+            , epoch <b>{found.epoch}</b>,{' '}
+            {found.standbys.length === 0 ? 'no standby' : `standby ${found.standbys.join(', ')}`}
+          </>
+        )}
+      </output>
+    </div>
+  );
+}

@@ -1,0 +1,19 @@
+/** Reads keys of the store through the node. */
+import type { KeysMessage } from '../view/keys.ts';
+import { ask, readTold, textOf } from './calls.ts';
+
+export function keysUnder(prefix: string, limit: number): Promise<KeysMessage> {
+  return readTold(`console/keys?under=${encodeURIComponent(prefix)}&limit=${limit}`);
+}
+
+interface RangeAnswer {
+  readonly kvs: readonly { readonly value: string }[];
+}
+
+/** What the asked node has, at once: it may be a moment old. Undefined: the key is gone. */
+export async function valueOf(key: string): Promise<string | undefined> {
+  const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
+  const { kvs } = await ask<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
+  const value = kvs[0]?.value;
+  return value === undefined ? undefined : (textOf(value) ?? `${value} (base64)`);
+}

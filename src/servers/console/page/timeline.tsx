@@ -1,0 +1,138 @@
+/** What has happened, by the history of the node. A moment since the page was opened can be chosen: every view then shows the cluster as it was. */
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { isBad, type ToldEvent, withEvents } from '../view/events.ts';
+import { clockText, dayText, isSameDay } from '../view/times.ts';
+import { readTold } from './calls.ts';
+import { useKnown, useParts } from './hooks.ts';
+import { newestHappenings, type Past } from './store.ts';
+
+/** Commands and refusals do not change the picture. */
+const ASK_MS = 15_000;
+/** The node writes down what the page has seen a moment ago. */
+const SOON_MS = 300;
+/** Answers overlap by this. */
+const OVERLAP_MS = 3_000;
+const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
+
+export function Timeline(): JSX.Element {
+  const { store } = useParts();
+  const { past, lookingAt } = useKnown();
+  const told = useHistory(past.at(-1)?.picture.wall ?? 0);
+  const [first, last] = [past[0]?.picture.wall ?? 0, past.at(-1)?.picture.wall ?? 0];
+  const events = useMemo(
+    () => (told.length === 0 ? seenIn(past) : [...told].reverse()),
+    [told, told.length === 0 && past],
+  );
+  // Hundreds of lines, and the page is drawn anew with every message.
+  const lines = useMemo(
+    () =>
+      events.map((event, place) => (
+        <EventLine
+          key={`${events.length - place}`}
+          event={event}
+          isNewDay={place > 0 && !isSameDay(event.atMs, events[place - 1]?.atMs ?? 0)}
+          isPressed={lookingAt === event.atMs}
+          onChoose={event.atMs < first ? undefined : () => store.lookAt(event.atMs)}
+        />
+      )),
+    [events, lookingAt, first],
+  );
+  return (
+    <section class="panel timeline" aria-labelledby="timeline">
+      <h2 id="timeline">What happened</h2>
+      {past.length > 1 && (
+        <label class="drag">
+          <span>Look back</span>
+          <input
+            type="range"
+            min={first}
+            max={last}
+            value={lookingAt ?? last}
+            aria-valuetext={lookingAt === undefined ? 'now' : clockText(lookingAt)}
+            onKeyDown={(event) => {
+              // From change to change: the browser's step is a millisecond.
+              const step = STEPS[event.key];
+              if (step === undefined) return;
+              event.preventDefault();
+              const [walls, at] = [past.map(({ picture }) => picture.wall), lookingAt ?? last];
+              const to = step < 0 ? (walls.findLast((wall) => wall < at) ?? first) : walls.find((wall) => wall > at);
+              store.lookAt(to === last ? undefined : to);
+            }}
+            onInput={({ currentTarget }) => {
+              const at = Number(currentTarget.value);
+              store.lookAt(at >= last ? undefined : at);
+            }}
+          />
+          <output>{lookingAt === undefined ? 'now' : clockText(lookingAt)}</output>
+        </label>
+      )}
+      {events.length === 0 && <p class="quiet">Nothing yet.</p>}
+      <ol tabIndex={0} aria-labelledby="timeline">
+        {lines}
+      </ol>
+    </section>
+  );
+}
+
+/** What the page has seen itself, for a node that keeps no history. */
+function seenIn(past: readonly Past[]): readonly ToldEvent[] {
+  return newestHappenings(past).map(({ at, kind, text, isBad: isWorse }) => ({
+    ...{ atMs: at, kind, text, by: '' },
+    what: isWorse ? 'failed' : '',
+  }));
+}
+
+interface LineProps {
+  readonly event: ToldEvent;
+  readonly isNewDay: boolean;
+  readonly isPressed: boolean;
+  /** Undefined: the page was not open then. */
+  readonly onChoose: (() => void) | undefined;
+}
+
+function EventLine({ event, isNewDay, isPressed, onChoose }: LineProps): JSX.Element {
+  const { atMs, kind, text, by } = event;
+  const line = (
+    <>
+      <time dateTime={new Date(atMs).toISOString()}>{clockText(atMs)}</time> {text}
+      {by !== '' && <span class="quiet"> (by {by})</span>}
+    </>
+  );
+  return (
+    <li class={isBad(event) ? 'bad' : kind}>
+      {isNewDay && <p class="day">{dayText(atMs)}</p>}
+      {onChoose === undefined ? (
+        <p>{line}</p>
+      ) : (
+        <button type="button" aria-pressed={isPressed} title="show the cluster as it was then" onClick={onChoose}>
+          {line}
+        </button>
+      )}
+    </li>
+  );
+}
+
+/** `changes`: asks again when it changes. The oldest first; empty while the node has told nothing. */
+function useHistory(changes: number): readonly ToldEvent[] {
+  const [events, setEvents] = useState<readonly ToldEvent[]>([]);
+  const toldAt = useRef<number | undefined>(undefined);
+  useEffect(() => {
+    const read = async (): Promise<void> => {
+      if (document.hidden) return;
+      const now = performance.now();
+      const sinceMs = toldAt.current === undefined ? 0 : Math.ceil(now - toldAt.current) + OVERLAP_MS;
+      const answer = await readTold<{ events: ToldEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
+      toldAt.current = now;
+      setEvents((known) => withEvents(known, answer.events));
+    };
+    const readQuietly = (): void => void read().catch(() => undefined); // the strip above tells that the node is gone
+    const soon = setTimeout(readQuietly, toldAt.current === undefined ? 0 : SOON_MS);
+    const timer = setInterval(readQuietly, ASK_MS);
+    return () => {
+      clearTimeout(soon);
+      clearInterval(timer);
+    };
+  }, [changes]);
+  return events;
+}

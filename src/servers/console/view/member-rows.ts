@@ -1,0 +1,109 @@
+/** The members as rows of a table, filtered and sorted. */
+import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
+import type { MemberPart } from './messages.ts';
+import type { Picture } from './picture.ts';
+import type { KnownVitals, Vitals } from './vitals.ts';
+
+export interface MemberRow {
+  readonly name: string;
+  readonly status: string;
+  readonly role: string;
+  readonly zone: string;
+  readonly service: string;
+  readonly address: string;
+  readonly shards: number;
+  /** The node's clock, in milliseconds. */
+  readonly since: number;
+  readonly tags: Readonly<Record<string, string>>;
+}
+
+type RowColumn = 'name' | 'status' | 'role' | 'zone' | 'service' | 'address' | 'shards' | 'since';
+type VitalsColumn = 'version' | 'lease' | 'delay' | 'room';
+export type Column = RowColumn | VitalsColumn;
+
+/** What a column of vitals is sorted by. */
+const ORDER_OF: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
+  version: ({ version }) => version.replace(/\d+/g, (digits) => digits.padStart(8, '0')),
+  lease: ({ holdsLease, leaseAgeMs }) => (holdsLease === false ? Number.POSITIVE_INFINITY : leaseAgeMs),
+  delay: ({ loopDelayMs }) => loopDelayMs,
+  room: ({ freeBytes }) => freeBytes,
+};
+
+export function isOfVitals(column: Column): column is VitalsColumn {
+  return column in ORDER_OF;
+}
+
+export function rowsOf(picture: Picture): readonly MemberRow[] {
+  const { members, map, node } = picture;
+  const shards = new Map(map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0]));
+  const voters = new Set(node.voters);
+  const learners = new Set(node.learners);
+  return members.map((member) => ({
+    name: member.name,
+    status: node.silent.includes(member.name) ? 'silent' : member.status,
+    role: roleOf(member, { leader: node.leader, voters, learners }),
+    zone: member.tags[TAG_ZONE] ?? '',
+    service: member.tags[TAG_SERVICE_NAME] ?? '',
+    address: member.address,
+    shards: shards.get(member.name) ?? 0,
+    since: member.since,
+    tags: member.tags,
+  }));
+}
+
+interface RaftRoles {
+  readonly leader: string;
+  readonly voters: ReadonlySet<string>;
+  readonly learners: ReadonlySet<string>;
+}
+
+function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRoles): string {
+  if (name === leader) return 'leader';
+  if (voters.has(name)) return 'voter';
+  if (learners.has(name)) return 'learner';
+  const kind = tags[TAG_ROLE] ?? '';
+  return kind === 'voter' ? 'non-voter' : kind === '' ? 'serf agent' : kind;
+}
+
+/**
+ * Words that must all fit: `web` in any column, `zone:a` in one, `rack=7` for a tag. `-` before a word: rows that it does not fit.
+ */
+export function filtered(rows: readonly MemberRow[], text: string): readonly MemberRow[] {
+  const tests = text.toLowerCase().split(/\s+/).filter(Boolean).map(testOf);
+  return tests.length === 0 ? rows : rows.filter((row) => tests.every((test) => test(row)));
+}
+
+const COLUMNS: readonly RowColumn[] = ['name', 'status', 'role', 'zone', 'service', 'address'];
+
+function testOf(word: string): (row: MemberRow) => boolean {
+  if (word.startsWith('-') && word.length > 1) {
+    const test = testOf(word.slice(1));
+    return (row) => !test(row);
+  }
+  const [, name = '', sign = '', value = ''] = /^([^:=]+)([:=])(.*)$/.exec(word) ?? [];
+  const column = COLUMNS.find((one) => one === name);
+  if (sign === ':' && column !== undefined) return (row) => String(row[column]).toLowerCase().startsWith(value);
+  if (sign === '=')
+    return ({ tags }) =>
+      Object.entries(tags).some(([tag, held]) => tag.toLowerCase() === name && held.toLowerCase() === value);
+  return (row) => COLUMNS.some((one) => String(row[one]).toLowerCase().includes(word));
+}
+
+/** Rows without a value come last, in both directions. */
+export function sorted(
+  rows: readonly MemberRow[],
+  { column, isDown }: { readonly column: Column; readonly isDown: boolean },
+  known?: KnownVitals,
+): readonly MemberRow[] {
+  const sign = isDown ? -1 : 1;
+  const valueOf = (row: MemberRow): string | number | undefined => {
+    if (!isOfVitals(column)) return row[column];
+    const vitals = known?.get(row.name);
+    return vitals ? ORDER_OF[column](vitals) : undefined;
+  };
+  return [...rows].sort((a, b) => {
+    const [x, y] = [valueOf(a), valueOf(b)];
+    if (x === undefined || y === undefined) return Number(x === undefined) - Number(y === undefined);
+    return (x === y ? (a.name < b.name ? -1 : 1) : x < y ? -1 : 1) * sign;
+  });
+}

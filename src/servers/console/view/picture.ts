@@ -1,0 +1,159 @@
+/** The cluster as the page knows it at one instant. Immutable: the page keeps older ones to look back. */
+import { type ClusterFacts, DOUBT_MS, factsOfTags } from '../../../model/verdict.ts';
+import { NO_STANDBY } from '../../../model/shard-map.ts';
+import type { MapPart, MemberPart, NodePart, PictureMessage, SettingsPart } from './messages.ts';
+
+export interface Picture {
+  /** The node's clock, in milliseconds. */
+  readonly now: number;
+  readonly wall: number;
+  readonly node: NodePart;
+  /** Sorted by name. */
+  readonly members: readonly MemberPart[];
+  readonly map: ShardPicture | undefined;
+  /** Who has lost all shards, and when by the node's clock. */
+  readonly bare: ReadonlyMap<string, number>;
+  /** Who has led before the present leader, while the page was open; empty for nobody. */
+  readonly formerLeader: string;
+}
+
+export interface ShardPicture extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'standbys'> {
+  readonly ownerOf: Uint16Array;
+  readonly epochOf: Uint16Array;
+  readonly standbys: readonly Uint16Array[];
+  /** Per owner. */
+  readonly counts: readonly number[];
+}
+
+export interface FoundShard {
+  readonly shard: number;
+  readonly owner: string;
+  readonly epoch: number;
+  readonly standbys: readonly string[];
+}
+
+/** Undefined while the first message has not come. */
+export function withMessage(before: Picture | undefined, message: PictureMessage): Picture | undefined {
+  const old = message.isWhole === true ? undefined : before;
+  const node = message.node ?? old?.node;
+  if (node === undefined) return undefined;
+  const { now, wall } = message;
+  const map = message.map === undefined ? old?.map : message.map === null ? undefined : shardPicture(message.map);
+  const bare = old?.map === undefined || map === undefined || map === old.map ? old?.bare : bareSince(old, map, now);
+  const led = old?.node.leader ?? '';
+  const formerLeader = led === '' || led === node.leader ? (old?.formerLeader ?? '') : led;
+  return {
+    now,
+    wall,
+    node,
+    formerLeader,
+    members: withMembers(old?.members ?? [], message),
+    map,
+    bare: bare ?? new Map(),
+  };
+}
+
+function bareSince({ map: old, bare }: Picture, map: ShardPicture, now: number): ReadonlyMap<string, number> {
+  const owning = new Set(owningNodes(map));
+  const still = [...bare].filter(([node, since]) => !owning.has(node) && now - since < DOUBT_MS);
+  const added = old === undefined ? [] : bareOwners(old, map).map((node) => [node, now] as const);
+  return new Map([...still, ...added]);
+}
+
+/** Who had shards and has none: the first sign that a node is dead, seconds before gossip is sure. */
+export function bareOwners(old: ShardPicture, map: ShardPicture): readonly string[] {
+  const owning = new Set(owningNodes(map));
+  return owningNodes(old).filter((node) => !owning.has(node));
+}
+
+function owningNodes({ owners, counts }: ShardPicture): readonly string[] {
+  return owners.filter((_, at) => (counts[at] ?? 0) > 0).map(({ node }) => node);
+}
+
+function withMembers(old: readonly MemberPart[], { members = [], gone = [] }: PictureMessage): readonly MemberPart[] {
+  if (members.length === 0 && gone.length === 0) return old;
+  const byName = new Map(old.map((member) => [member.name, member]));
+  for (const name of gone) byName.delete(name);
+  for (const member of members) byName.set(member.name, member);
+  return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function shardPicture(map: MapPart): ShardPicture {
+  const ownerOf = columnOf(map.ownerOf);
+  const counts = new Array<number>(map.owners.length).fill(0);
+  for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
+  return { ...map, ownerOf, epochOf: columnOf(map.epochOf), standbys: map.standbys.map(columnOf), counts };
+}
+
+function columnOf(text: string): Uint16Array {
+  const bytes = atob(text);
+  const column = new Uint16Array(bytes.length / 2);
+  for (let at = 0; at < column.length; at++) column[at] = bytes.charCodeAt(2 * at) + 256 * bytes.charCodeAt(2 * at + 1);
+  return column;
+}
+
+/** Undefined when there is no such shard. */
+export function shardAt(map: ShardPicture, shard: number): FoundShard | undefined {
+  const owner = map.owners[map.ownerOf[shard] ?? NO_STANDBY]?.node;
+  if (owner === undefined) return undefined;
+  const standbys = map.standbys.flatMap((column) => map.owners[column[shard] ?? NO_STANDBY]?.node ?? []);
+  return { shard, owner, epoch: map.epochs[map.epochOf[shard] ?? 0] ?? 0, standbys };
+}
+
+/** Per owner: the cost of its shards, relative to the mean of all that have some. */
+export function loadsOf(map: ShardPicture, costs: SettingsPart['costs']): readonly number[] {
+  const loads = [...map.counts];
+  for (const { from, to, cost } of costs)
+    for (let shard = from; shard <= Math.min(to, map.shardCount - 1); shard++) {
+      const owner = map.ownerOf[shard] ?? 0;
+      loads[owner] = (loads[owner] ?? 0) + cost - 1;
+    }
+  const used = loads.filter((load) => load > 0);
+  const mean = used.reduce((sum, load) => sum + load, 0) / Math.max(1, used.length);
+  return loads.map((load) => (mean === 0 ? 0 : load / mean));
+}
+
+export function factsOf(picture: Picture): ClusterFacts {
+  const { node, map, bare, formerLeader, now, wall } = picture;
+  const members = picture.members.map((member) =>
+    node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
+  );
+  const voters = new Set(node.voters);
+  const known = new Map(members.map((member) => [member.name, member]));
+  const unknownVoters = node.voters.filter((name) => !known.has(name));
+  const { waiting, certificate } = node;
+  return {
+    node: node.id,
+    state: node.state,
+    stateForMs: now - node.stateSince,
+    leader: node.leader,
+    formerLeader,
+    members: [
+      ...members.map(({ name, status, tags }) => ({
+        name,
+        status,
+        isVoter: voters.has(name),
+        ...factsOfTags((tag) => tags[tag]),
+        ...(status === 'alive' &&
+          now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
+      })),
+      ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
+    ],
+    shardCount: map?.shardCount ?? 0,
+    unserved: unservedIn(map, known),
+    isMoving: node.isMoving,
+    waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },
+    certificate:
+      certificate === null ? undefined : { leftMs: certificate.endsAt - wall, isOverdue: certificate.isOverdue },
+    // The page may look back to a time after which one has ended.
+    pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
+  };
+}
+
+function unservedIn(map: ShardPicture | undefined, known: ReadonlyMap<string, MemberPart>): number {
+  if (map === undefined) return 0;
+  return map.owners.reduce((sum, { node }, at) => {
+    const status = known.get(node)?.status;
+    return status === 'alive' || status === 'leaving' ? sum : sum + (map.counts[at] ?? 0);
+  }, 0);
+}

@@ -1,0 +1,88 @@
+/** etcd's service Election: whoever has the oldest key of the queue leads, and tells a value by it. */
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { LeaderKey } from '../../gen/etcd-messages.ts';
+import type { KeyValue, Revision } from '../../model/kv.ts';
+import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
+import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { EtcdError, endWithError } from './etcd-error.ts';
+import { isStill, LockQueue, type Place } from './lock-queue.ts';
+import { type Service, type ServiceContext, unary } from './service.ts';
+
+export function electionService({ store, header }: ServiceContext): Service {
+  /** False if the place is gone. */
+  const proclaim = async (queue: LockQueue, place: Place, value: Uint8Array): Promise<Revision | undefined> => {
+    const { key, lease } = place;
+    const success = [{ kind: 'put', key, value, prevKv: false, lease }] as const;
+    const { revision, result } = await queue.transact({
+      kind: 'txn',
+      compares: [isStill(place)],
+      success,
+      failure: [],
+    });
+    return result.succeeded ? revision : undefined;
+  };
+
+  /** Tells who leads and what the leader says, each time that either changes. */
+  const observe = async (call: GrpcCall, request: Uint8Array): Promise<void> => {
+    const send = (revision: Revision, kv: KeyValue): boolean =>
+      call.send(encodeMessage('v3electionpb.LeaderResponse', { header: header.at(revision), kv }));
+    try {
+      const { name } = decodeMessage('v3electionpb.LeaderRequest', request);
+      const queue = new LockQueue(store, name);
+      while (!call.isOver) {
+        const { revision, kv } = await queue.first();
+        if (kv !== undefined) send(revision, kv);
+        const range = kv === undefined ? queue.range : { key: kv.key, rangeEnd: EMPTY_BYTES };
+        await queue.untilEvent(call, [range], revision + 1, (event) => {
+          if (kv === undefined || event.kind === 'delete') return true;
+          try {
+            send(event.kv.modRevision, event.kv);
+          } catch (error) {
+            call.fail(error);
+          }
+          return false;
+        });
+      }
+    } catch (error) {
+      endWithError(call, error);
+    }
+  };
+
+  return {
+    ...unary('/v3electionpb.Election/Campaign', async ({ name, lease, value }, call) => {
+      const queue = new LockQueue(store, name);
+      const joined = await queue.join(lease, value);
+      const { place, before, revision } = joined;
+      if (before !== undefined && Buffer.compare(before.value, value) !== 0) await proclaim(queue, place, value);
+      await queue.untilFirst(call, joined);
+      const { key, createRevision: rev } = place;
+      return { header: header.at(revision), leader: { name, key, rev, lease: place.lease } };
+    }),
+
+    ...unary('/v3electionpb.Election/Proclaim', async ({ leader, value }) => {
+      const { queue, place } = placeOf(leader);
+      const revision = await proclaim(queue, place, value);
+      if (revision === undefined) throw new EtcdError('unknown', 'election: not leader');
+      return { header: header.at(revision) };
+    }),
+
+    ...unary('/v3electionpb.Election/Resign', async ({ leader }) => {
+      const { queue, place } = placeOf(leader);
+      return { header: header.at(await queue.leave(place)) };
+    }),
+
+    ...unary('/v3electionpb.Election/Leader', async ({ name }) => {
+      const { revision, kv } = await new LockQueue(store, name).first();
+      if (kv === undefined) throw new EtcdError('unknown', 'election: no leader');
+      return { header: header.at(revision), kv };
+    }),
+
+    '/v3electionpb.Election/Observe': { kind: 'unary', handle: (call, request) => void observe(call, request) },
+  };
+
+  function placeOf(leader: LeaderKey | undefined): { readonly queue: LockQueue; readonly place: Place } {
+    if (leader === undefined) throw new EtcdError('unknown', '"leader" field must be provided');
+    const { name, key, rev, lease } = leader;
+    return { queue: new LockQueue(store, name), place: { key, lease, createRevision: rev } };
+  }
+}

@@ -1,0 +1,160 @@
+/** The server for clients of etcd: gRPC, and HTTP/1.1 on the same port. */
+import { createServer, type Server } from 'node:net';
+import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
+import type { AccessControl, Logins } from '../../api/access/access-control.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import { SecureAccept } from '../../io/tls/secure-accept.ts';
+import { peerOf } from '../../io/tls/secure-names.ts';
+import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { listenAt } from '../../io/transport/listen-at.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
+import type { NodeEvent } from '../../model/node-event.ts';
+import type { StoreRequest } from '../../model/store-request.ts';
+import { GrpcServer } from '../../io/grpc/grpc-server.ts';
+import { MessageWriter } from './codec/message-writer.ts';
+import { ETCD_VERSION } from './etcd-version.ts';
+import { createGateway, type Page } from './http/gateway.ts';
+import { ReplyHeader } from './reply-header.ts';
+import { guardedMethods } from './guarded-methods.ts';
+import { methodsOf } from './services.ts';
+import type { ContainedFailures } from '../../model/contained-failures.ts';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
+
+/** For calls under way when the node stops. */
+const CLOSE_GRACE_MS = 500;
+
+export interface EtcdServerOptions {
+  readonly handle: NodeHandle;
+  readonly store: StoreAccess;
+  readonly access: AccessControl & Logins;
+  /** The listen address; port 0 means any free one. */
+  readonly endpoint: Endpoint;
+  /** The page `/metrics`; undefined: there is none. */
+  readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
+  /** Of a secured node. */
+  readonly identity?: TlsIdentity | undefined;
+  readonly failures: ContainedFailures;
+  readonly admit: AdmitConnection;
+}
+
+/** Events after which replies may have another header. */
+const HEADER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>([
+  'roleChanged',
+  'leaderChanged',
+  'leaderLost',
+  'clusterFounded',
+  'clusterJoined',
+  'clusterDissolved',
+]);
+
+export class EtcdServer {
+  readonly #server: Server;
+  readonly #grpc: GrpcServer;
+  readonly #secure: SecureAccept;
+  readonly #http: ReturnType<typeof createGateway>;
+  readonly #unsubscribe: readonly (() => void)[];
+  #local: Endpoint;
+
+  private constructor({ handle, store, access, endpoint, metrics, identity, failures, admit }: EtcdServerOptions) {
+    const writer = new MessageWriter();
+    const view = handle.view();
+    const header = new ReplyHeader(view);
+    const methods = guardedMethods(
+      { handle, store, header, writer, logins: access, identity, leaderClients: new Map() },
+      access,
+      methodsOf,
+    );
+    this.#local = endpoint;
+    this.#http = createGateway({
+      methods,
+      pages: pagesOf(store, metrics),
+      access,
+      identity,
+      reportFailure: failures.reporter('etcd_http'),
+    });
+    this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
+    this.#secure = new SecureAccept({
+      identity,
+      // Clients of gRPC offer `h2` alone.
+      protocols: ['http/1.1', 'h2'],
+      accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
+    });
+    this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
+      if (admit(socket)) this.#secure.take(socket);
+    });
+    // `listenAt` reports a failure to listen. Any later error is a connection that could not be accepted, such as by EMFILE.
+    this.#server.on('error', () => undefined);
+    this.#unsubscribe = [
+      store.onTurn(() => this.#grpc.flush()),
+      handle.subscribe(({ kind }) => {
+        if (HEADER_EVENTS.has(kind)) header.update(handle.view());
+      }),
+    ];
+  }
+
+  /** Rejects with the error of the system. */
+  static async listen(options: EtcdServerOptions): Promise<EtcdServer> {
+    const server = new EtcdServer(options);
+    try {
+      await server.moveTo(options.endpoint);
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+    return server;
+  }
+
+  /** The listen address, with the actual port. */
+  get local(): Endpoint {
+    return this.#local;
+  }
+
+  /** Listens at another address; connections stay. */
+  async moveTo(endpoint: Endpoint): Promise<void> {
+    this.#local = await listenAt(this.#server, endpoint);
+  }
+
+  async close(): Promise<void> {
+    for (const end of this.#unsubscribe) end();
+    this.#server.close();
+    this.#secure[Symbol.dispose]();
+    this.#http.close();
+    await this.#grpc.close(CLOSE_GRACE_MS);
+    this.#http.closeAllConnections();
+  }
+}
+
+/** As etcd does, the node is healthy when it can answer a read that includes all writes. */
+const HEALTH: StoreRequest = {
+  kind: 'store',
+  operation: { kind: 'range', key: utf8('health'), rangeEnd: EMPTY_BYTES, limit: 1, keysOnly: true, countOnly: true },
+  consistency: 'linearizable',
+};
+
+function pagesOf(store: StoreAccess, metrics: EtcdServerOptions['metrics']): ReadonlyMap<string, () => Promise<Page>> {
+  const json = 'application/json';
+  const pages = new Map<string, () => Promise<Page>>([
+    [
+      '/version',
+      async () => ({
+        status: 200,
+        contentType: json,
+        body: JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION }),
+      }),
+    ],
+    [
+      '/health',
+      () =>
+        new Promise((resolve) => {
+          store.ask(HEALTH, ({ kind }) => {
+            const isHealthy = kind === 'done';
+            const body = JSON.stringify({ health: String(isHealthy) });
+            resolve({ status: isHealthy ? 200 : 503, contentType: 'text/plain; charset=utf-8', body });
+          });
+        }),
+    ],
+  ]);
+  if (metrics !== undefined) pages.set('/metrics', async () => ({ status: 200, ...(await metrics()) }));
+  return pages;
+}

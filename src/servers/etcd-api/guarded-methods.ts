@@ -1,0 +1,233 @@
+/**
+ * The methods for clients of etcd where users are enforced: each call is checked before its method sees it, and the method then works on the store as the
+ * caller may use it. While nothing is enforced, methods are called as they are.
+ */
+import type { Methods } from '../../gen/etcd-messages.ts';
+import { type AccessControl, decide } from '../../api/access/access-control.ts';
+import { callerOf } from '../../api/access/passed-caller.ts';
+import type { Caller, ManagementRight, Need } from '../../model/access.ts';
+import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
+import { STATUS } from '../../io/grpc/status.ts';
+import { decodeMessage } from './codec/message-codec.ts';
+import { endWithError } from './etcd-error.ts';
+import { AccessError, GuardedStore } from './guarded-store.ts';
+import { LeaseGrants } from './lease-grants.ts';
+import type { ServiceContext } from './service.ts';
+
+/**
+ * What a caller must be, besides what {@link GuardedStore} asks for keys. `anybody`: also without a user. `user`: any user of the cluster. `self`: the user that the
+ * request is about, or who has the role that it is about.
+ */
+type Demand = 'anybody' | 'user' | 'self' | ManagementRight;
+
+const DEMANDS: Readonly<Record<keyof Methods, Demand>> = {
+  '/etcdserverpb.Auth/AuthEnable': 'admin',
+  '/etcdserverpb.Auth/AuthDisable': 'admin',
+  '/etcdserverpb.Auth/AuthStatus': 'anybody',
+  '/etcdserverpb.Auth/Authenticate': 'anybody',
+  '/etcdserverpb.Auth/UserAdd': 'admin',
+  '/etcdserverpb.Auth/UserGet': 'self',
+  '/etcdserverpb.Auth/UserList': 'admin',
+  '/etcdserverpb.Auth/UserDelete': 'admin',
+  '/etcdserverpb.Auth/UserChangePassword': 'admin',
+  '/etcdserverpb.Auth/UserGrantRole': 'admin',
+  '/etcdserverpb.Auth/UserRevokeRole': 'admin',
+  '/etcdserverpb.Auth/RoleAdd': 'admin',
+  '/etcdserverpb.Auth/RoleGet': 'self',
+  '/etcdserverpb.Auth/RoleList': 'admin',
+  '/etcdserverpb.Auth/RoleDelete': 'admin',
+  '/etcdserverpb.Auth/RoleGrantPermission': 'admin',
+  '/etcdserverpb.Auth/RoleRevokePermission': 'admin',
+  '/etcdserverpb.KV/Range': 'user',
+  '/etcdserverpb.KV/Put': 'user',
+  '/etcdserverpb.KV/DeleteRange': 'user',
+  '/etcdserverpb.KV/Txn': 'user',
+  '/etcdserverpb.KV/Compact': 'admin',
+  '/etcdserverpb.Watch/Watch': 'user',
+  '/etcdserverpb.Lease/LeaseGrant': 'user',
+  '/etcdserverpb.Lease/LeaseRevoke': 'user',
+  '/etcdserverpb.Lease/LeaseKeepAlive': 'user',
+  '/etcdserverpb.Lease/LeaseTimeToLive': 'user',
+  '/etcdserverpb.Lease/LeaseLeases': 'user',
+  '/etcdserverpb.Cluster/MemberAdd': 'admin',
+  '/etcdserverpb.Cluster/MemberRemove': 'admin',
+  '/etcdserverpb.Cluster/MemberUpdate': 'admin',
+  '/etcdserverpb.Cluster/MemberList': 'user',
+  '/etcdserverpb.Cluster/MemberPromote': 'admin',
+  '/etcdserverpb.Maintenance/Alarm': 'user',
+  '/etcdserverpb.Maintenance/Status': 'user',
+  '/etcdserverpb.Maintenance/Defragment': 'admin',
+  '/etcdserverpb.Maintenance/Hash': 'admin',
+  '/etcdserverpb.Maintenance/HashKV': 'admin',
+  '/etcdserverpb.Maintenance/Snapshot': 'admin',
+  '/etcdserverpb.Maintenance/MoveLeader': 'operate',
+  '/etcdserverpb.Maintenance/Downgrade': 'admin',
+  '/v3electionpb.Election/Campaign': 'user',
+  '/v3electionpb.Election/Proclaim': 'user',
+  '/v3electionpb.Election/Leader': 'user',
+  '/v3electionpb.Election/Observe': 'user',
+  '/v3electionpb.Election/Resign': 'user',
+  '/v3lockpb.Lock/Lock': 'user',
+  '/v3lockpb.Lock/Unlock': 'user',
+};
+
+const WATCH = '/etcdserverpb.Watch/Watch';
+/** They have one request, and are answered when others have left, or again and again. */
+const LASTING: readonly string[] = [
+  '/v3lockpb.Lock/Lock',
+  '/v3electionpb.Election/Campaign',
+  '/v3electionpb.Election/Observe',
+];
+const UNCHECKED_KEPT = 1_000;
+/** Callers whose methods are kept for their next call. */
+const CALLERS_MAX = 1_000;
+
+/** Different for any two callers, and made for every call. The token has its length before it, for it may hold anything. */
+function nameOf({ address, identity, token = '' }: Caller): string {
+  const who = identity?.kind === 'user' ? identity.user : (identity?.nodeId ?? '');
+  return `${address} ${token.length} ${token} ${identity?.kind ?? ''} ${who}`;
+}
+
+export function guardedMethods(
+  context: ServiceContext,
+  access: AccessControl,
+  methodsOf: (context: ServiceContext) => GrpcMethods,
+): GrpcMethods {
+  const storesOfStreams: WeakMap<GrpcCall, GuardedStore> = new WeakMap();
+  const plain = methodsOf({ ...context, storeFor: (call) => storesOfStreams.get(call) });
+  const grants = new LeaseGrants();
+  const unchecked = new UncheckedCalls(access);
+  let ofCallers: Map<string, GrpcMethods> = new Map();
+  const methodsFor = (caller: Caller): GrpcMethods =>
+    methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
+  const keptMethodsFor = (caller: Caller): GrpcMethods => {
+    const name = nameOf(caller);
+    const methods = ofCallers.get(name) ?? methodsFor(caller);
+    if (ofCallers.size >= CALLERS_MAX) ofCallers = new Map();
+    ofCallers.set(name, methods);
+    return methods;
+  };
+
+  /** Calls `allowed` with the method that is meant for the caller, at once if that can be said at once. */
+  const guard = (path: string, call: GrpcCall, request: Uint8Array, allowed: (method: GrpcMethod) => void): void => {
+    const isStream = plain.get(path)?.kind === 'stream';
+    const sent = callerOf(call.peer, (name) => call.metadata.get(name));
+    const caller = isStream ? access.lasting(sent) : sent;
+    const go = (): void => {
+      if (path === WATCH && access.isEnforced) {
+        storesOfStreams.set(call, new GuardedStore(context.store, access, caller, grants));
+        return allowed(plain.get(path) as GrpcMethod);
+      }
+      const methods =
+        need === undefined || !access.isEnforced ? plain : isStream ? methodsFor(caller) : keptMethodsFor(caller);
+      allowed(methods.get(path) as GrpcMethod);
+    };
+    let need: Need | undefined;
+    try {
+      need = needOf(path as keyof Methods, request, access, caller);
+    } catch (error) {
+      return endWithError(call, error);
+    }
+    if (need === undefined) return go();
+    const isChange = need.kind === 'manage';
+    if (access.refusal(caller, need) === undefined) {
+      if (isChange) access.record(caller, path.slice(1), undefined);
+      return go();
+    }
+    decide(access, caller, [need])
+      .then((refusal) => {
+        if (call.isOver) return;
+        if (refusal !== undefined || isChange) access.record(caller, path.slice(1), refusal);
+        if (refusal === undefined) go();
+        else call.end(new AccessError(refusal, caller).status);
+      })
+      .catch((error: unknown) => call.fail(error));
+  };
+
+  return new Map([...plain].map(([path, method]) => [path, guarded(path, method)]));
+
+  function guarded(path: string, method: GrpcMethod): GrpcMethod {
+    if (method.kind === 'unary') {
+      const isLasting = LASTING.includes(path);
+      return {
+        kind: 'unary',
+        handle: (call, request) => {
+          if (!access.isEnforced) {
+            if (isLasting) unchecked.add(call);
+            return method.handle(call, request);
+          }
+          guard(path, call, request, (own) => own.kind === 'unary' && own.handle(call, request));
+        },
+      };
+    }
+    return {
+      kind: 'stream',
+      open: (call) => {
+        if (!access.isEnforced) {
+          unchecked.add(call);
+          return method.open(call);
+        }
+        let isOpen = false;
+        guard(path, call, new Uint8Array(0), (own) => {
+          isOpen = true;
+          if (own.kind === 'stream') own.open(call);
+          call.resume();
+        });
+        // Messages wait until somebody takes them.
+        if (!isOpen) call.pause();
+      },
+    };
+  }
+}
+
+/** Calls that began when everybody could do everything, and last: their clients call again when users are enforced, and are checked then. */
+class UncheckedCalls {
+  readonly #calls: Set<GrpcCall> = new Set();
+  /** Calls do not tell when they are over: then they are looked through. */
+  #sizeMax: number = UNCHECKED_KEPT;
+
+  constructor(access: AccessControl) {
+    access.onChange(() => {
+      if (access.isEnforced) this.#endAll();
+    });
+  }
+
+  add(call: GrpcCall): void {
+    this.#calls.add(call);
+    if (this.#calls.size <= this.#sizeMax) return;
+    for (const one of this.#calls) if (one.isOver) this.#calls.delete(one);
+    this.#sizeMax = 2 * this.#calls.size + UNCHECKED_KEPT;
+  }
+
+  #endAll(): void {
+    for (const call of this.#calls) {
+      if (call.isOver) continue;
+      const { onCancel } = call;
+      call.end({ code: STATUS.unavailable, message: 'etcdserver: server stopped: users are enforced now' });
+      onCancel?.();
+    }
+    this.#calls.clear();
+  }
+}
+
+/** Whether the method can be called without credentials. */
+export function isOpenToAnybody(path: keyof Methods): boolean {
+  return DEMANDS[path] === 'anybody';
+}
+
+/** Undefined: anybody may. */
+function needOf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): Need | undefined {
+  const demand = DEMANDS[path];
+  if (demand === 'anybody') return undefined;
+  if (demand === 'user' || (demand === 'self' && isAboutSelf(path, request, access, caller))) return { kind: 'known' };
+  return { kind: 'manage', right: demand === 'self' ? 'admin' : demand };
+}
+
+function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {
+  const { user, roles } = access.standingOf(caller);
+  // The request of an unknown caller is not decoded.
+  if (user === undefined) return false;
+  if (path === '/etcdserverpb.Auth/UserGet')
+    return decodeMessage('etcdserverpb.AuthUserGetRequest', request).name === user;
+  return roles.includes(decodeMessage('etcdserverpb.AuthRoleGetRequest', request).role);
+}

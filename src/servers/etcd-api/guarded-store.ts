@@ -1,0 +1,232 @@
+/**
+ * The store as one caller may use it, for clusters whose users are enforced. The services ask it as they ask the store itself, so each request is checked in
+ * one place, whatever method it comes from: transactions within transactions, previous values, and keys that belong to a lease.
+ */
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import { unreachable } from '../../base/assert.ts';
+import { type AccessControl, decide, refusalOf } from '../../api/access/access-control.ts';
+import { leasesOf, needsOf } from '../../api/access/key-needs.ts';
+import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
+import type { Caller, Need, Refusal } from '../../model/access.ts';
+import type { AuthView } from '../../model/auth.ts';
+import type { LeaseId, Revision } from '../../model/kv.ts';
+import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
+import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
+import { isReadOnly } from '../../wire/kv/store-checks.ts';
+import { EtcdError } from './etcd-error.ts';
+import { LeaseGrants } from './lease-grants.ts';
+import { codeOf, FRESH_READ } from './store-answers.ts';
+
+interface Refused {
+  readonly refusal: Refusal;
+}
+
+export class GuardedStore implements StoreAccess {
+  readonly #store: StoreAccess;
+  readonly #access: AccessControl;
+  readonly #caller: Caller;
+  readonly #grants: LeaseGrants;
+
+  constructor(store: StoreAccess, access: AccessControl, caller: Caller, grants: LeaseGrants = new LeaseGrants()) {
+    this.#store = store;
+    this.#access = access;
+    this.#caller = caller;
+    this.#grants = grants;
+  }
+
+  get revision(): Revision {
+    return this.#store.revision;
+  }
+
+  get auth(): AuthView {
+    return this.#store.auth;
+  }
+
+  onAuthChange(listener: () => void): () => void {
+    return this.#store.onAuthChange(listener);
+  }
+
+  onTurn(listener: () => void): () => void {
+    return this.#store.onTurn(listener);
+  }
+
+  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
+    if (!this.#access.isEnforced) return this.#store.ask(request, answered);
+    const failed = (error: unknown): StoreAnswer => {
+      this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
+      return { kind: 'unknown', reason: 'internal error' };
+    };
+    this.#ask(request).catch(failed).then(answered).catch(failed);
+  }
+
+  /** Throws an error with etcd's text if the caller may not read these keys. A watch whose right ends is told so, and ends. */
+  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch {
+    const need: Need = { kind: 'readKeys', range: request };
+    const refused = (): Refusal | undefined => {
+      const refusal = this.#access.refusal(this.#caller, need);
+      // Without a leader the node does not know users, and what it has is what everybody could read.
+      return refusal?.kind === 'unready' ? undefined : refusal;
+    };
+    const refusal = refused();
+    if (refusal !== undefined) {
+      this.#access.record(this.#caller, 'etcdserverpb.Watch/Watch', refusal);
+      throw new AccessError(refusal, this.#caller);
+    }
+    const watch = this.#store.watch(request, listener);
+    const forget = this.#access.onChange(() => {
+      const since = refused();
+      if (since === undefined) return;
+      close();
+      // Whoever is unknown by now may log in again: clients do so when their stream ends.
+      if (since.kind === 'unknown') listener({ kind: 'ended', reason: since.reason });
+      else listener({ kind: 'refused', reason: textOf(since, this.#caller) });
+    });
+    const close = (): void => {
+      forget();
+      watch.close();
+    };
+    return {
+      get progress() {
+        return watch.progress;
+      },
+      pause: () => watch.pause(),
+      resume: () => watch.resume(),
+      close,
+    };
+  }
+
+  async #ask(request: StoreRequest): Promise<StoreAnswer> {
+    const answer = await this.#askChecked(request);
+    if ('kind' in answer) return answer;
+    const { refusal } = answer;
+    if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
+    this.#access.record(this.#caller, methodOf(request), refusal);
+    return { kind: 'refused', code: 'INVALID', reason: textOf(refusal, this.#caller) };
+  }
+
+  async #askChecked(request: StoreRequest): Promise<StoreAnswer | Refused> {
+    const needs = needsOfRequest(request);
+    const isStale = request.kind === 'store' && request.consistency === 'stale';
+    const refusal = isStale ? refusalOf(this.#access, this.#caller, needs) : await this.#decide(needs);
+    if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) return { refusal };
+    for (const lease of leasesWritten(request)) {
+      const refused = await this.#refusalOfLease(lease);
+      if (refused !== undefined) return refused;
+    }
+    const answer = await this.#pass(request);
+    if (request.kind === 'grantLease' && answer.kind === 'done' && answer.result.kind === 'lease') {
+      const user = this.#userWithoutWrites();
+      if (user !== undefined) this.#grants.add(answer.result.id, user);
+    }
+    if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
+      return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
+    // A right that was taken away before the read began: this node may have learned of it only by now.
+    const since = isRead(request) ? refusalOf(this.#access, this.#caller, needs) : undefined;
+    return since === undefined || since.kind === 'unready' ? answer : { refusal: since };
+  }
+
+  #pass(request: StoreRequest): Promise<StoreAnswer> {
+    return new Promise((resolve) => this.#store.ask(request, resolve));
+  }
+
+  #decide(needs: readonly Need[]): Promise<Refusal | undefined> {
+    return decide(this.#access, this.#caller, needs);
+  }
+
+  /** Revoking or renewing a lease, or attaching a key to it, requires write permission for all its keys, as in etcd. */
+  async #refusalOfLease(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
+    if (refusalOf(this.#access, this.#caller, ADMIN) === undefined) return undefined;
+    const answer = await this.#pass({ kind: 'readLease', id, withKeys: true });
+    if (answer.kind !== 'done') return answer;
+    const { result } = answer;
+    if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
+    if (result.keys.length > 0) return await this.#refusalOfKeys(result.keys, 'writeKeys');
+    const user = this.#userWithoutWrites();
+    if (user === undefined || this.#grants.use(id, user)) return undefined;
+    // The user may have been given a permission through another node a moment ago.
+    await this.#access.settle(this.#caller);
+    if (this.#userWithoutWrites() === undefined) return undefined;
+    return {
+      refusal: { kind: 'forbidden', reason: `user ${user} may not write any key, and was not granted this lease` },
+    };
+  }
+
+  /** Returns the caller's name if the caller is a user who may not write any key. */
+  #userWithoutWrites(): string | undefined {
+    const { user, rights, permissions } = this.#access.standingOf(this.#caller);
+    return rights.includes('admin') || permissions.some(({ allows }) => allows !== 'read') ? undefined : user;
+  }
+
+  async #refusalOfKeys(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
+    const refusal = await this.#decide(keys.map((key) => ({ kind, range: { key, rangeEnd: EMPTY_BYTES } })));
+    return refusal && { refusal };
+  }
+}
+
+/** A refusal in the words that clients of etcd recognise. */
+export class AccessError extends EtcdError {
+  constructor(refusal: Refusal, caller: Caller) {
+    const text = textOf(refusal, caller);
+    super(codeOf(text), text);
+    this.name = 'AccessError';
+  }
+}
+
+export function textOf({ kind }: Refusal, { token, identity }: Caller): string {
+  if (kind === 'unready') return 'etcdserver: no leader';
+  if (kind === 'forbidden') return AUTH_ERRORS.permissionDenied;
+  // With the second one clients log in again, and repeat the request.
+  return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;
+}
+
+function needsOfRequest(request: StoreRequest): readonly Need[] {
+  switch (request.kind) {
+    case 'store':
+      return request === FRESH_READ ? KNOWN : needsOf(request.operation);
+    case 'hash':
+    case 'changeAuth':
+    case 'compact':
+      return ADMIN;
+    case 'grantLease':
+    case 'revokeLease':
+    case 'renewLease':
+    case 'readLease':
+    case 'listLeases':
+    // The method has made sure that the caller is told of nobody else.
+    case 'readAuth':
+      return KNOWN;
+    default:
+      return unreachable(request);
+  }
+}
+
+const KNOWN: readonly Need[] = [{ kind: 'known' }];
+const ADMIN: readonly Need[] = [{ kind: 'manage', right: 'admin' }];
+
+/** The method that asks this; some stand for others that ask the same. */
+function methodOf(request: StoreRequest): string {
+  if (request.kind !== 'store') return METHODS[request.kind];
+  const methods = { range: 'Range', put: 'Put', delete: 'DeleteRange', txn: 'Txn' } as const;
+  return `etcdserverpb.KV/${methods[request.operation.kind]}`;
+}
+
+const METHODS: Readonly<Record<Exclude<StoreRequest['kind'], 'store'>, string>> = {
+  compact: 'etcdserverpb.KV/Compact',
+  grantLease: 'etcdserverpb.Lease/LeaseGrant',
+  revokeLease: 'etcdserverpb.Lease/LeaseRevoke',
+  renewLease: 'etcdserverpb.Lease/LeaseKeepAlive',
+  readLease: 'etcdserverpb.Lease/LeaseTimeToLive',
+  listLeases: 'etcdserverpb.Lease/LeaseLeases',
+  hash: 'etcdserverpb.Maintenance/HashKV',
+  changeAuth: 'etcdserverpb.Auth',
+  readAuth: 'etcdserverpb.Auth',
+};
+
+function leasesWritten(request: StoreRequest): readonly LeaseId[] {
+  if (request.kind === 'revokeLease' || request.kind === 'renewLease') return [request.id];
+  return request.kind === 'store' ? [...new Set(leasesOf(request.operation))] : [];
+}
+
+function isRead(request: StoreRequest): boolean {
+  return request.kind === 'store' && isReadOnly(request.operation);
+}

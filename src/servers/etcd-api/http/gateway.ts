@@ -1,0 +1,187 @@
+/**
+ * What the port for clients of etcd answers to HTTP/1.1: etcd's JSON gateway at `/v3/...`, `/version`, `/health` and `/metrics`.
+ *
+ * Pages of browsers must not write here, and a browser sends their requests without asking first when the body is plain text, as `curl` may send it. So what
+ * matters is `Origin`, which browsers put into each such request and other clients do not.
+ */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
+import { AUTHENTICATE, refusalOfPage } from '../../../api/access/page-access.ts';
+import { callerOf } from '../../../api/access/passed-caller.ts';
+import { contained } from '../../../model/contained-failures.ts';
+import { peerOf } from '../../../io/tls/secure-names.ts';
+import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
+import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
+import { type GrpcStatus, INTERNAL_ERROR, STATUS } from '../../../io/grpc/status.ts';
+import { endWithError } from '../etcd-error.ts';
+import { isOpenToAnybody } from '../guarded-methods.ts';
+import { AccessError } from '../guarded-store.ts';
+import { HttpCall, type HttpCallOptions } from './http-call.ts';
+import { sendError } from './http-errors.ts';
+import { parseBody, TOO_LARGE_TEXT } from './request-body.ts';
+import { ROUTES } from './routes.ts';
+
+export interface Page {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string;
+}
+
+export interface GatewayOptions extends HttpCallOptions {
+  readonly methods: GrpcMethods;
+  /** Of `GET`, by path. */
+  readonly pages: ReadonlyMap<string, () => Promise<Page>>;
+  /** Everybody may see all pages unless given. The methods check for themselves. */
+  readonly access?: AccessControl;
+}
+
+/** As in etcd. */
+const OPEN_PAGES: readonly string[] = ['/version', '/health'];
+
+const HEADERS_TIMEOUT_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 10_000;
+const KEEP_ALIVE_MS = 30_000;
+const HEADER_BYTES_MAX = 8_192;
+/** Base64 makes a request a third longer. */
+const BODY_BYTES_MAX: number = 2 * DEFAULT_LIMITS.requestBytes;
+
+/** For the methods that need no credentials: parsing a large body would let anybody stall the node. */
+const OPEN_BODY_BYTES_MAX = 65_536;
+
+const TEXT = 'text/plain; charset=utf-8';
+const NOT_FOUND: Page = { status: 404, contentType: TEXT, body: '404 page not found\n' };
+const NO_METHOD: Page = { status: 404, contentType: TEXT, body: 'Not Found\n' };
+const NOT_ALLOWED: Page = { status: 405, contentType: TEXT, body: 'Method Not Allowed\n' };
+const TOO_LARGE: GrpcStatus = { code: STATUS.invalidArgument, message: TOO_LARGE_TEXT };
+const FROM_A_PAGE: GrpcStatus = {
+  code: STATUS.permissionDenied,
+  message: 'browser pages may not use this port: the request has an "Origin" header',
+};
+
+/** It need not listen: connections are handed to it. */
+export function createGateway(options: GatewayOptions): Server {
+  const server = createServer(
+    {
+      headersTimeout: HEADERS_TIMEOUT_MS,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      connectionsCheckingInterval: 1_000,
+      maxHeaderSize: HEADER_BYTES_MAX,
+    },
+    (request, response) => {
+      const start = contained(
+        options.reportFailure,
+        'an HTTP request',
+        () => route(options, request, response),
+        () => response.destroy(),
+      );
+      // A pipelined request waits for the responses before it. Otherwise one connection could hold any number of results in memory.
+      if (response.socket === null) response.once('socket', () => setImmediate(start));
+      else start();
+    },
+  );
+  return server;
+}
+
+function route(options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
+  if (request.socket.destroyed) return;
+  // The previous response on this connection may have set a timeout, and a watch may be quiet for any time.
+  request.socket.setTimeout(0);
+  response.setHeader('X-Content-Type-Options', 'nosniff');
+  const path = (request.url ?? '/').replace(/\?.*/s, '');
+  if (path.startsWith('/v3/')) callMethod(path, options, request, response);
+  else sendPage(path, options, request, response);
+}
+
+function sendPage(
+  path: string,
+  { pages, access = OPEN_ACCESS, identity, reportFailure }: GatewayOptions,
+  { method, headers, socket }: IncomingMessage,
+  response: ServerResponse,
+): void {
+  const page = pages.get(path);
+  if (page === undefined) return send(response, NOT_FOUND);
+  if (method !== 'GET' && method !== 'HEAD') return send(response, NOT_ALLOWED);
+  const allowed = async (): Promise<Page> => {
+    const isOpen = OPEN_PAGES.includes(path);
+    const refused = isOpen ? undefined : await refusalOfPage(access, () => peerOf(socket, identity), headers, path);
+    if (refused === undefined) return await page();
+    if (refused.status === 401) response.setHeader('WWW-Authenticate', AUTHENTICATE);
+    return { ...refused, contentType: TEXT };
+  };
+  allowed()
+    .then((made) => send(response, made))
+    .catch((error: unknown) => {
+      reportFailure(error, `GET ${path}`);
+      if (response.headersSent) response.destroy();
+      else send(response, { status: 500, contentType: TEXT, body: `${INTERNAL_ERROR.message}\n` });
+    });
+}
+
+/** Node.js leaves the body out for `HEAD`. */
+function send(response: ServerResponse, { status, contentType, body }: Page): void {
+  response.writeHead(status, { 'Content-Type': contentType, 'Content-Length': Buffer.byteLength(body) });
+  response.end(body);
+}
+
+function callMethod(url: string, options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
+  const path = ROUTES.get(url);
+  if (path === undefined) return send(response, NO_METHOD);
+  if (request.method !== 'POST') return send(response, NOT_ALLOWED);
+  if (request.headers.origin !== undefined) return refuse(request, response, FROM_A_PAGE);
+  const call = new HttpCall(path, request, response, options);
+  const bytesMax = isOpenToAnybody(path) ? OPEN_BODY_BYTES_MAX : BODY_BYTES_MAX;
+  answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
+    endWithError(call, error),
+  );
+}
+
+async function answer(call: HttpCall, options: GatewayOptions, read: () => Promise<string | undefined>): Promise<void> {
+  const { path } = call;
+  const method = options.methods.get(path);
+  if (method === undefined)
+    return call.end({ code: STATUS.unimplemented, message: `unknown method ${path.slice(path.lastIndexOf('/') + 1)}` });
+  const { access = OPEN_ACCESS } = options;
+  if (access.isEnforced && !isOpenToAnybody(path)) await authenticate(call, access, method.kind);
+  const body = await read();
+  if (body === undefined || call.isOver) return;
+  const messages = parseBody(path, body);
+  if (method.kind === 'unary') return method.handle(call, messages[0] ?? new Uint8Array(0));
+  method.open(call);
+  call.deliver(messages);
+}
+
+/** Rejects an unknown caller before the body is read. The method checks the permissions of a known one. */
+async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
+  const sent = callerOf(call.peer, (name) => call.metadata.get(name));
+  const caller = kind === 'stream' ? access.lasting(sent) : sent;
+  if (access.refusal(caller, { kind: 'known' })?.kind !== 'unknown') return;
+  await access.settle(caller);
+  const refusal = access.refusal(caller, { kind: 'known' });
+  if (refusal?.kind !== 'unknown') return;
+  access.record(caller, call.path.slice(1), refusal);
+  throw new AccessError(refusal, caller);
+}
+
+/** Resolves with undefined if the client is gone, or if the body is too large and has been refused. */
+function readBody(request: IncomingMessage, response: ServerResponse, bytesMax: number): Promise<string | undefined> {
+  if (request.destroyed) return Promise.resolve(undefined);
+  return new Promise((resolve) => {
+    const pieces: Buffer[] = [];
+    let size = 0;
+    request.on('data', (piece: Buffer) => {
+      size += piece.length;
+      if (size <= bytesMax) pieces.push(piece);
+      else if (!response.headersSent) refuse(request, response, TOO_LARGE);
+    });
+    request.on('end', () => resolve(size <= bytesMax ? Buffer.concat(pieces.splice(0)).toString() : undefined));
+    request.on('close', () => resolve(undefined));
+  });
+}
+
+/** What is left of the request is not read: the connection is closed. */
+function refuse(request: IncomingMessage, response: ServerResponse, status: GrpcStatus): void {
+  response.setHeader('Connection', 'close');
+  response.once('finish', () => request.destroy());
+  sendError(response, status);
+}

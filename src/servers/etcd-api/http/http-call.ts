@@ -1,0 +1,158 @@
+/** A request to the JSON gateway as a call of the same method that clients of gRPC use. */
+import type { Peer } from '../../../model/access.ts';
+import { peerOf } from '../../../io/tls/secure-names.ts';
+import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
+import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
+import { Metadata } from '../../../io/grpc/metadata.ts';
+import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
+import { decodeMessage } from '../codec/message-codec.ts';
+import { jsonOfMessage, jsonText } from './json-codec.ts';
+import { sendError, streamErrorText } from './http-errors.ts';
+import type { ReportFailure } from '../../../model/contained-failures.ts';
+import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
+
+/** What a client of the gateway may send as metadata, besides `authorization`, which holds the token. */
+const METADATA_PREFIX = 'grpc-metadata-';
+
+const UNREAD: GrpcStatus = { code: STATUS.resourceExhausted, message: 'the client is not reading its responses' };
+
+export interface HttpCallOptions {
+  /** Of a secured node. */
+  readonly identity?: TlsIdentity | undefined;
+  readonly reportFailure: ReportFailure;
+}
+
+export class HttpCall implements GrpcCall {
+  readonly path: keyof Methods;
+  readonly metadata: Metadata;
+  readonly peer: Peer;
+  readonly deadline: number = Number.POSITIVE_INFINITY;
+  isOver = false;
+  onMessage: ((message: Uint8Array) => void) | undefined = undefined;
+  onEnd: (() => void) | undefined = undefined;
+  onCancel: (() => void) | undefined = undefined;
+  onWritable: (() => void) | undefined = undefined;
+  readonly #response: ServerResponse;
+  readonly #reportFailure: ReportFailure;
+  readonly #isStream: boolean;
+  /** Messages of the client that are not delivered, and then its end. */
+  #waiting: Uint8Array[] = [];
+  #isPaused = false;
+  #isEndTold = false;
+
+  constructor(
+    path: keyof Methods,
+    request: IncomingMessage,
+    response: ServerResponse,
+    { identity, reportFailure }: HttpCallOptions,
+  ) {
+    this.#reportFailure = reportFailure;
+    this.path = path;
+    this.metadata = metadataOf(request);
+    this.peer = peerOf(request.socket, identity);
+    this.#response = response;
+    this.#isStream = METHODS[path].streams !== '';
+    response.on('close', () => {
+      if (this.isOver) return;
+      this.isOver = true;
+      this.#run(() => this.onCancel?.());
+    });
+    response.on('drain', () => {
+      if (!this.isOver) this.#run(() => this.onWritable?.());
+    });
+  }
+
+  /** All that the client sends. */
+  deliver(messages: readonly Uint8Array[]): void {
+    this.#waiting = [...messages];
+    this.#pass();
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#pass();
+  }
+
+  send(message: Uint8Array, front?: Uint8Array): boolean {
+    if (this.isOver) return false;
+    if (this.#response.writableLength > DEFAULT_LIMITS.unreadBytes) {
+      this.#cancel(UNREAD);
+      return false;
+    }
+    const { response: name } = METHODS[this.path];
+    const json = jsonOfMessage(
+      name,
+      decodeMessage(name, front === undefined ? message : Buffer.concat([front, message])),
+    );
+    if (!this.#response.headersSent) this.#response.writeHead(200, { 'Content-Type': 'application/json' });
+    return this.#response.write(this.#isStream ? `${jsonText({ result: json })}\n` : jsonText(json));
+  }
+
+  reply(message: Uint8Array): void {
+    this.send(message);
+    this.end();
+  }
+
+  end(status: GrpcStatus = OK): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    const response = this.#response;
+    // Closes the connection of a client that stops reading, which would keep the rest of the response in memory.
+    if (response.writableLength > 0) response.setTimeout(DEFAULT_LIMITS.unreadMs);
+    if (status.code === OK.code) {
+      if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' });
+      response.end();
+    } else if (response.headersSent) {
+      response.end(`${streamErrorText(status)}\n`);
+    } else sendError(response, status);
+  }
+
+  fail(error: unknown): void {
+    this.#reportFailure(error, this.path);
+    this.#run(() => this.#cancel(INTERNAL_ERROR));
+  }
+
+  #cancel(status: GrpcStatus): void {
+    if (this.isOver) return;
+    this.end(status);
+    this.onCancel?.();
+  }
+
+  /** Runs code of the method. An error in it fails this call only. */
+  #run(handler: () => void): void {
+    try {
+      handler();
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  #pass(): void {
+    while (!this.#isPaused && !this.isOver) {
+      const message = this.#waiting.shift();
+      if (message !== undefined) this.#run(() => this.onMessage?.(message));
+      else if (this.#isEndTold) return;
+      else {
+        this.#isEndTold = true;
+        this.#run(() => this.onEnd?.());
+      }
+    }
+  }
+}
+
+function metadataOf({ headers }: IncomingMessage): Metadata {
+  const fields = Object.entries(headers).flatMap(([name, value]) => {
+    const text = String(value);
+    if (name === 'authorization') return [{ name, value: text, isValid: true }];
+    if (!name.startsWith(METADATA_PREFIX)) return [];
+    return [{ name: name.slice(METADATA_PREFIX.length), value: text, isValid: true }];
+  });
+  return new Metadata(fields);
+}

@@ -1,0 +1,42 @@
+/** Turns the body of a request to the JSON gateway into protobuf messages. */
+import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
+import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
+import { encodeMessage } from '../codec/message-codec.ts';
+import { EtcdError } from '../etcd-error.ts';
+import { messageOfJson } from './json-codec.ts';
+
+export const TOO_LARGE_TEXT = 'etcdserver: request is too large';
+/** Requests in the body of one stream. They are decoded in a single turn of the event loop. */
+const MESSAGES_MAX = 10_000;
+
+/** One request, or one per line for a method that takes a stream of them. An empty body is an empty request. Throws an {@link EtcdError}. */
+export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
+  const { request, streams } = METHODS[path];
+  const texts = streams.startsWith('client') ? splitMessages(body) : [body];
+  const messages = texts.map((text) => encodeMessage(request, messageOfJson(request, parseJson(text)) as never));
+  if (messages.some(({ length }) => length > DEFAULT_LIMITS.requestBytes))
+    throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
+  return messages;
+}
+
+/** A single value may also span several lines. */
+function splitMessages(body: string): string[] {
+  const lines: string[] = [];
+  for (const [match] of body.matchAll(/\S[^\n]*/g)) {
+    const line = match.trimEnd();
+    if (!line.startsWith('{') || !line.endsWith('}')) return [body];
+    if (lines.push(line) > MESSAGES_MAX)
+      throw new EtcdError('invalidArgument', `${TOO_LARGE_TEXT}: a body may hold ${MESSAGES_MAX} requests`);
+  }
+  return lines.length > 1 ? lines : [body];
+}
+
+function parseJson(text: string): unknown {
+  if (text.trim() === '') return {};
+  try {
+    return JSON.parse(text) as unknown;
+  } catch (error) {
+    const message = (error as SyntaxError).message;
+    throw new EtcdError('invalidArgument', message.startsWith('Unexpected end') ? 'unexpected EOF' : message);
+  }
+}

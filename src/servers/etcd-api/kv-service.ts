@@ -1,0 +1,48 @@
+/** etcd's service KV. Its methods answer some ten thousand calls a second, so they have no promise and no message as a value between the bytes and the store. */
+import type { KvResult, StoreOperation } from '../../model/kv.ts';
+import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
+import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
+import { writeKvReply } from './codec/kv-replies.ts';
+import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
+import { endWithError } from './etcd-error.ts';
+import { type Service, type ServiceContext, unary } from './service.ts';
+import { askStore, errorOfAnswer } from './store-answers.ts';
+
+export function kvService({ store, header, writer }: ServiceContext): Service {
+  const answer = (call: GrpcCall, answered: StoreAnswer): void => {
+    if (call.isOver) return;
+    try {
+      if (answered.kind === 'done')
+        call.reply(writeKvReply(writer, header, answered.revision, answered.result as KvResult));
+      else call.end(errorOfAnswer(answered).status);
+    } catch (error) {
+      call.fail(error);
+    }
+  };
+  const method = (read: (bytes: Uint8Array) => StoreRequest): GrpcMethod => ({
+    kind: 'unary',
+    handle: (call, bytes) => {
+      let request: StoreRequest;
+      try {
+        request = read(bytes);
+      } catch (error) {
+        return endWithError(call, error);
+      }
+      store.ask(request, (answered) => answer(call, answered));
+    },
+  });
+  return {
+    '/etcdserverpb.KV/Range': method(readRange),
+    '/etcdserverpb.KV/Put': method((bytes) => writeOf(readPut(bytes))),
+    '/etcdserverpb.KV/DeleteRange': method((bytes) => writeOf(readDelete(bytes))),
+    '/etcdserverpb.KV/Txn': method(readTransaction),
+    ...unary('/etcdserverpb.KV/Compact', async ({ revision }) => {
+      const done = await askStore(store, { kind: 'compact', revision }, 'done');
+      return { header: header.at(done.revision) };
+    }),
+  };
+}
+
+function writeOf(operation: StoreOperation): StoreRequest {
+  return { kind: 'store', operation, consistency: 'linearizable' };
+}

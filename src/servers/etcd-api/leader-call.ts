@@ -1,0 +1,81 @@
+/** A call to the leader at its endpoint for clients of etcd. Its package is loaded with the first one. */
+import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
+import { grpcClient } from '../../io/tls/grpc-client.ts';
+import { SecureConnect } from '../../io/tls/secure-connect.ts';
+import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
+import { TAG_EP_CLIENT } from '../../model/tags.ts';
+import { STATUS } from '../../io/grpc/status.ts';
+import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { EtcdError } from './etcd-error.ts';
+import type { RelayContext } from './leader-relay.ts';
+
+/** Longer than the leader waits for a change of members. */
+const ANSWER_MS = 12_000;
+
+type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
+type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
+
+/** Open clients by target, each with the number of its calls in flight. */
+export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
+
+/** Rejects with {@link EtcdError}. */
+export async function askLeader<Path extends keyof Methods>(
+  path: Path,
+  context: RelayContext,
+  request: Request<Path>,
+  headers: Readonly<Record<string, string>>,
+): Promise<Response<Path>> {
+  const { leader, members } = context.handle.view();
+  if (leader === undefined) throw new EtcdError('unavailable', 'etcdserver: no leader');
+  const endpoint = parseEndpoint(members.find(({ name }) => name === leader)?.tags.get(TAG_EP_CLIENT) ?? '');
+  if (endpoint === undefined) {
+    const advice = 'use "funkctl node", or start the leader with --client-endpoint';
+    throw new EtcdError('unavailable', `etcdserver: only the leader ${leader} can do this: ${advice}`);
+  }
+  const clients: LeaderClients = context.leaderClients ?? new Map();
+  const target = grpcTarget(endpoint);
+  const shared = clients.get(target) ?? {
+    client: grpcClient(new SecureConnect(context.identity), target, {}),
+    calls: 0,
+  };
+  const { client } = shared;
+  clients.set(target, shared);
+  shared.calls += 1;
+  try {
+    const sent = Buffer.from(encodeMessage(METHODS[path].request, request as never));
+    return decodeMessage(METHODS[path].response, await ask(client, path, sent, headers)) as Response<Path>;
+  } finally {
+    shared.calls -= 1;
+    if (shared.calls === 0) {
+      clients.delete(target);
+      client.close();
+    }
+  }
+}
+
+function ask(
+  client: Client,
+  path: string,
+  request: Buffer,
+  headers: Readonly<Record<string, string>>,
+): Promise<Buffer> {
+  const asIs = (bytes: Buffer): Buffer => bytes;
+  const metadata = new Metadata();
+  // gRPC allows only printable ASCII here, HTTP allows more. No valid token has other characters.
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
+  const deadline = new Date();
+  deadline.setMilliseconds(deadline.getMilliseconds() + ANSWER_MS);
+  return new Promise((resolve, reject) => {
+    const answered = (error: ServiceError | null, response?: Buffer): void => {
+      if (error === null) resolve(response ?? Buffer.alloc(0));
+      else reject(errorOf(error));
+    };
+    client.makeUnaryRequest(path, asIs, asIs, request, metadata, { deadline }, answered);
+  });
+}
+
+function errorOf({ code, details }: ServiceError): EtcdError {
+  const name = Object.entries(STATUS).find(([, number]) => number === code)?.[0] as keyof typeof STATUS | undefined;
+  return new EtcdError(name ?? 'unknown', details);
+}

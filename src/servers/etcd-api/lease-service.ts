@@ -1,0 +1,75 @@
+/** etcd's service Lease. */
+import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
+import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { endWithError } from './etcd-error.ts';
+import { type Service, type ServiceContext, unary } from './service.ts';
+import { askStore } from './store-answers.ts';
+
+/** Renewals of one stream that are under way; with more, the client waits. */
+const RENEWALS_MAX = 1_000;
+
+export function leaseService(context: ServiceContext): Service {
+  const { store, header } = context;
+  return {
+    ...unary('/etcdserverpb.Lease/LeaseGrant', async ({ ID, TTL }) => {
+      const { revision, result } = await askStore(store, { kind: 'grantLease', id: ID, ttlSeconds: TTL }, 'lease');
+      return { header: header.at(revision), ID: result.id, TTL: result.ttlSeconds };
+    }),
+
+    ...unary('/etcdserverpb.Lease/LeaseRevoke', async ({ ID }) => {
+      const { revision } = await askStore(store, { kind: 'revokeLease', id: ID }, 'done');
+      return { header: header.at(revision) };
+    }),
+
+    ...unary('/etcdserverpb.Lease/LeaseTimeToLive', async ({ ID, keys }) => {
+      const { revision, result } = await askStore(store, { kind: 'readLease', id: ID, withKeys: keys }, 'lease');
+      const { remainingSeconds, ttlSeconds } = result;
+      if (remainingSeconds < 0) return { header: header.at(revision), ID, TTL: -1 };
+      return { header: header.at(revision), ID, TTL: remainingSeconds, grantedTTL: ttlSeconds, keys: result.keys };
+    }),
+
+    ...unary('/etcdserverpb.Lease/LeaseLeases', async () => {
+      const { revision, result } = await askStore(store, { kind: 'listLeases' }, 'leases');
+      return { header: header.at(revision), leases: result.ids.map((ID) => ({ ID })) };
+    }),
+
+    '/etcdserverpb.Lease/LeaseKeepAlive': { kind: 'stream', open: (call) => keepAlive(call, context) },
+  };
+}
+
+/** Each request on the stream renews a lease. The replies come in the order of the requests, since clients count on it. */
+function keepAlive(call: GrpcCall, context: ServiceContext): void {
+  let under = 0;
+  let isInputOver = false;
+  let last: Promise<void> = Promise.resolve();
+  const settle = (): void => {
+    under -= 1;
+    if (under === 0 && isInputOver) call.end();
+    else call.resume();
+  };
+  call.onMessage = (message) => {
+    under += 1;
+    if (under >= RENEWALS_MAX) call.pause();
+    const reply = renewed(message, context);
+    const before = last;
+    last = Promise.all([reply, before])
+      .then(([bytes]) => {
+        call.send(bytes);
+        settle();
+      })
+      .catch((error: unknown) => endWithError(call, error));
+  };
+  call.onEnd = () => {
+    isInputOver = true;
+    if (under === 0) call.end();
+  };
+}
+
+/** To an unknown lease the reply is a TTL of 0, not an error. */
+async function renewed(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
+  const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
+  const { revision } = store;
+  const { result } = await askStore(store, { kind: 'renewLease', id: ID }, 'lease');
+  const TTL = result.remainingSeconds < 0 ? 0 : result.ttlSeconds;
+  return encodeMessage('etcdserverpb.LeaseKeepAliveResponse', { header: header.at(revision), ID, TTL });
+}

@@ -1,0 +1,25 @@
+/** What clients of etcd are told when the node refuses a request, in etcd's words where it has them. */
+import { FunkError } from '../../base/errors.ts';
+import {
+  AlreadyMemberError,
+  NotLeaderError,
+  OutcomeUnknownError,
+  StoppedError,
+  UnknownNodeError,
+} from '../../api/handle-errors.ts';
+import { BusyError } from '../../api/kv/kv-errors.ts';
+import { EtcdError } from './etcd-error.ts';
+
+/** An error that a service may answer with; what is no refusal stays as it is. */
+export function asEtcdError(error: unknown): unknown {
+  if (!(error instanceof FunkError)) return error;
+  if (error instanceof NotLeaderError) return new EtcdError('failedPrecondition', 'etcdserver: not leader');
+  if (error instanceof UnknownNodeError) return new EtcdError('notFound', 'etcdserver: member not found');
+  if (error instanceof AlreadyMemberError)
+    return new EtcdError('failedPrecondition', 'etcdserver: can only promote a learner member');
+  if (error instanceof BusyError) return new EtcdError('resourceExhausted', 'etcdserver: too many requests');
+  if (error instanceof StoppedError) return new EtcdError('unavailable', 'etcdserver: server stopped');
+  if (error instanceof OutcomeUnknownError)
+    return new EtcdError('unavailable', `etcdserver: request timed out: ${error.message}`);
+  return new EtcdError('failedPrecondition', `etcdserver: ${error.message}`);
+}

@@ -1,0 +1,57 @@
+/** What the services for clients of etcd are made of. */
+import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
+import type { Logins } from '../../api/access/access-control.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
+import { decodeMessage, encodeMessage, type Given } from './codec/message-codec.ts';
+import type { MessageWriter } from './codec/message-writer.ts';
+import { endWithError } from './etcd-error.ts';
+import type { ReplyHeader } from './reply-header.ts';
+import type { LeaderClients } from './leader-call.ts';
+
+/** What a service may use. */
+export interface ServiceContext {
+  readonly handle: NodeHandle;
+  readonly store: StoreAccess;
+  /** The store for the caller of a stream, if it may not do everything. Streams share what they send, so one service has all of them. */
+  readonly storeFor?: (call: GrpcCall) => StoreAccess | undefined;
+  readonly header: ReplyHeader;
+  /** For one reply at a time: `finish` it in the same turn. */
+  readonly writer: MessageWriter;
+  readonly logins: Logins;
+  /** Shared by the calls that are being relayed to the leader. Without it each opens its own connection. */
+  readonly leaderClients?: LeaderClients;
+  /** Of a secured node. */
+  readonly identity?: TlsIdentity | undefined;
+}
+
+/** The methods of a service, by path. */
+export type Service = Readonly<Partial<Record<keyof Methods, GrpcMethod>>>;
+
+type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
+type Response<Path extends keyof Methods> = Given<Messages[Methods[Path]['response']]>;
+
+/**
+ * A method with one request and one response, both as values. To answer with an error, throw an {@link EtcdError}.
+ *
+ *     const service: Service = {
+ *       ...unary('/etcdserverpb.Cluster/MemberList', async (request) => ({ header: header.at(store.revision), members: [...] })),
+ *     };
+ */
+export function unary<Path extends keyof Methods>(
+  path: Path,
+  answer: (request: Request<Path>, call: GrpcCall) => Response<Path> | Promise<Response<Path>>,
+): Service {
+  const { request: requestName, response: responseName } = METHODS[path];
+  const handle = async (call: GrpcCall, bytes: Uint8Array): Promise<void> => {
+    try {
+      const request = decodeMessage(requestName, bytes) as Request<Path>;
+      call.reply(encodeMessage(responseName, (await answer(request, call)) as never));
+    } catch (error) {
+      endWithError(call, error);
+    }
+  };
+  return { [path]: { kind: 'unary', handle: (call: GrpcCall, bytes: Uint8Array) => void handle(call, bytes) } };
+}

@@ -1,0 +1,98 @@
+/** Requests to the store whose answers are awaited, and the errors that clients of etcd know for its refusals. */
+import { assert } from '../../base/assert.ts';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import type { Revision } from '../../model/kv.ts';
+import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
+import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
+import { isResultLimitText, STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import type { STATUS } from '../../io/grpc/status.ts';
+import { EtcdError } from './etcd-error.ts';
+
+type Code = keyof typeof STATUS;
+
+const NO_LEADER = 'etcdserver: no leader';
+
+/** Those that are no `invalidArgument`. */
+const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
+  [STORE_ERRORS.compacted, 'outOfRange'],
+  [STORE_ERRORS.futureRevision, 'outOfRange'],
+  [STORE_ERRORS.leaseTooLong, 'outOfRange'],
+  [STORE_ERRORS.leaseNotFound, 'notFound'],
+  [STORE_ERRORS.leaseExists, 'failedPrecondition'],
+  [AUTH_ERRORS.userExists, 'failedPrecondition'],
+  [AUTH_ERRORS.userNotFound, 'failedPrecondition'],
+  [AUTH_ERRORS.roleExists, 'failedPrecondition'],
+  [AUTH_ERRORS.roleNotFound, 'failedPrecondition'],
+  [AUTH_ERRORS.roleNotGranted, 'failedPrecondition'],
+  [AUTH_ERRORS.permissionNotGranted, 'failedPrecondition'],
+  [AUTH_ERRORS.rootNotFound, 'failedPrecondition'],
+  [AUTH_ERRORS.rootHasNoRole, 'failedPrecondition'],
+  [AUTH_ERRORS.notEnabled, 'failedPrecondition'],
+  [AUTH_ERRORS.permissionDenied, 'permissionDenied'],
+  [AUTH_ERRORS.invalidToken, 'unauthenticated'],
+  [NO_LEADER, 'unavailable'],
+]);
+
+/** Of an error, by the text that clients know. */
+export function codeOf(text: string): Code {
+  return CODES.get(text) ?? 'invalidArgument';
+}
+
+/** Of no matter which key: when it is answered, this node has applied all that was agreed on before. */
+export const FRESH_READ: StoreRequest = {
+  kind: 'store',
+  operation: {
+    kind: 'range',
+    ...{ key: Uint8Array.of(0), rangeEnd: EMPTY_BYTES },
+    ...{ limit: 1, keysOnly: true, countOnly: true },
+  },
+  consistency: 'linearizable',
+};
+
+/** Undefined: the text of the reason is one that clients know. */
+const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefined>> = {
+  INVALID: undefined,
+  NO_SPACE: ['resourceExhausted', STORE_ERRORS.noSpace],
+  NO_LEADER: ['unavailable', NO_LEADER],
+  BUSY: ['resourceExhausted', 'etcdserver: too many requests'],
+  TOO_LARGE: ['invalidArgument', 'etcdserver: request is too large'],
+  STORAGE_FULL: ['resourceExhausted', STORE_ERRORS.noSpace],
+  NOT_A_MEMBER: ['unavailable', 'etcdserver: unhealthy cluster'],
+  STOPPED: ['unavailable', 'etcdserver: server stopped'],
+  OLD_MEMBER: ['unavailable', 'etcdserver: not capable'],
+};
+
+/** The error for an answer that is no success. What clients do not know by its text alone has our reason behind it. */
+export function errorOfAnswer(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
+  const { reason } = answer;
+  // No client retries this code, and none takes it for a refusal.
+  if (answer.kind === 'unknown' && answer.isCommitted === true)
+    return new EtcdError(
+      'dataLoss',
+      `etcdserver: the write was committed, but its response cannot be returned: ${reason}`,
+    );
+  if (answer.kind === 'unknown') return new EtcdError('unavailable', `etcdserver: request timed out: ${reason}`);
+  if (isResultLimitText(reason)) return new EtcdError('invalidArgument', `etcdserver: ${reason}`);
+  const [code, text] = REFUSALS[answer.code] ?? [codeOf(reason), reason];
+  const isExplained = answer.code === 'OLD_MEMBER' || answer.code === 'NOT_A_MEMBER';
+  return new EtcdError(code, isExplained ? `${text}: ${reason}` : text);
+}
+
+interface Done<Kind extends StoreResult['kind']> {
+  readonly revision: Revision;
+  readonly result: Extract<StoreResult, { kind: Kind }>;
+}
+
+/** For what is seldom asked. `kind`: of the result that the request has. Rejects with an {@link EtcdError}. */
+export async function askStore<Kind extends StoreResult['kind']>(
+  store: StoreAccess,
+  request: StoreRequest,
+  kind: Kind,
+): Promise<Done<Kind>> {
+  const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
+  if (answer.kind !== 'done') throw errorOfAnswer(answer);
+  const { revision, result } = answer;
+  assert(result.kind === kind, 'a request has the kind of result that belongs to it');
+  return { revision, result: result as Extract<StoreResult, { kind: Kind }> };
+}

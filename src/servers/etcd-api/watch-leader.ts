@@ -1,0 +1,46 @@
+/** Tells calls that want a leader (`hasleader` in their metadata) when there has been none for too long: their client then asks another node. */
+import type { NodeHandle } from '../../api/node-handle.ts';
+
+/** Three election timeouts of etcd. */
+const PATIENCE_MS = 3_000;
+
+export class LeaderPresence {
+  readonly #handle: Pick<NodeHandle, 'view' | 'subscribe'>;
+  readonly #calls: Set<() => void> = new Set();
+  #unsubscribe: (() => void) | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(handle: Pick<NodeHandle, 'view' | 'subscribe'>) {
+    this.#handle = handle;
+  }
+
+  /** `onLost` is called once, unless the returned function is called before. */
+  watch(onLost: () => void): () => void {
+    const call = (): void => onLost();
+    this.#calls.add(call);
+    this.#unsubscribe ??= this.#subscribe();
+    return () => {
+      this.#calls.delete(call);
+      if (this.#calls.size > 0) return;
+      this.#unsubscribe?.();
+      this.#unsubscribe = undefined;
+      this.#onLeader(true);
+    };
+  }
+
+  #subscribe(): () => void {
+    this.#onLeader(this.#handle.view().leader !== undefined);
+    return this.#handle.subscribe(({ kind }) => {
+      if (kind === 'leaderChanged' || kind === 'leaderLost') this.#onLeader(kind === 'leaderChanged');
+    });
+  }
+
+  #onLeader(isThere: boolean): void {
+    clearTimeout(this.#timer);
+    if (!isThere) this.#timer = setTimeout(() => this.#end(), PATIENCE_MS).unref();
+  }
+
+  #end(): void {
+    for (const call of [...this.#calls]) call();
+  }
+}

@@ -1,0 +1,40 @@
+/** etcd's service Watch. */
+import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
+import { STATUS } from '../../io/grpc/status.ts';
+import type { Service, ServiceContext } from './service.ts';
+import { LeaderPresence } from './watch-leader.ts';
+import { WatchReplies } from './watch-replies.ts';
+import { WatchStream } from './watch-stream.ts';
+
+/** Between two notices of progress to a quiet watch, as in etcd. */
+const PROGRESS_MS = 600_000;
+/** Streams that were opened together get their notices within so much more. */
+const SPREAD_MS = 60_000;
+/** Consecutive multiples of it, without their whole parts, lie evenly between 0 and 1: the golden ratio. */
+const GOLDEN = 0.618_033_988_749_895;
+
+const NO_LEADER = { code: STATUS.unavailable, message: 'etcdserver: no leader' } as const;
+
+export function watchService(context: ServiceContext): Service {
+  const replies = new WatchReplies(context);
+  const leaders = new LeaderPresence(context.handle);
+  let opened = 0;
+
+  const open = (call: GrpcCall): void => {
+    const { header, store, storeFor } = context;
+    const stream = new WatchStream(call, { header, store: storeFor?.(call) ?? store }, replies);
+    opened += 1;
+    const spreadMs = ((opened * GOLDEN) % 1) * SPREAD_MS;
+    const timer = setInterval(() => stream.notifyProgress(), PROGRESS_MS + spreadMs).unref();
+    const release = wantsLeader(call) ? leaders.watch(() => stream.end(NO_LEADER)) : undefined;
+    stream.onClosed = () => {
+      clearInterval(timer);
+      release?.();
+    };
+  };
+  return { '/etcdserverpb.Watch/Watch': { kind: 'stream', open } };
+}
+
+function wantsLeader({ metadata }: GrpcCall): boolean {
+  return metadata.get('hasleader') === 'true';
+}

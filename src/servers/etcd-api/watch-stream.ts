@@ -1,0 +1,280 @@
+/**
+ * One stream of etcd's Watch service, with any number of watches. Requests are carried out in the order in which they came, for clients match the replies by
+ * it. Replies of a watch are in the order of revisions, and none tells a revision before all events up to it were sent.
+ */
+import { compareBytes } from '../../base/bytes.ts';
+import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
+import type { StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
+import type { KvEvent, Revision } from '../../model/kv.ts';
+import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
+import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
+import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import { decodeMessage, encodeMessage, type Given } from './codec/message-codec.ts';
+import { endWithError } from './etcd-error.ts';
+import { AccessError } from './guarded-store.ts';
+import type { ServiceContext } from './service.ts';
+import { codeOf, FRESH_READ } from './store-answers.ts';
+import type { Addressee, WatchReplies } from './watch-replies.ts';
+
+/** For replies that concern no watch, or several. */
+const NO_WATCH = -1;
+/** Sent to a client that reads more slowly: with more, its watches pause. A burst of events to a thousand watches is less. */
+const UNREAD_BYTES_MAX: number = 512 * 1024;
+/** Each takes about a kilobyte. */
+const WATCHES_MAX = 100_000;
+/** Requests of the client that wait for their turn; with more it must wait, too. */
+const WAITING_MAX = 1_000;
+/** While a client waits for the answer to how far its watches have come, they are looked after in this interval. */
+const PROGRESS_LOOK_MS = 20;
+const ZERO: Uint8Array = Uint8Array.of(0);
+
+/** Texts of etcd. */
+const REASONS = {
+  emptyRange: 'mvcc: watcher range is empty',
+  duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
+  tooMany: `etcdserver: too many watches on one stream: the limit is ${WATCHES_MAX}`,
+} as const;
+
+interface OpenWatch extends Addressee {
+  readonly watchId: number;
+  readonly watch: StoreWatch;
+  readonly startRevision: Revision;
+  readonly wantsProgress: boolean;
+  /** It was sent nothing since the last look. */
+  isQuiet: boolean;
+}
+
+interface Waiting {
+  isReady: boolean;
+  readonly act: () => void;
+}
+
+export class WatchStream {
+  readonly #call: GrpcCall;
+  readonly #context: Pick<ServiceContext, 'store' | 'header'>;
+  readonly #replies: WatchReplies;
+  readonly #watches: Map<number, OpenWatch> = new Map();
+  #waiting: Waiting[] = [];
+  #nextId = 0;
+  /** Sent since the client last had read all. */
+  #unreadBytes = 0;
+  #isPaused = false;
+  #progressLook: NodeJS.Timeout | undefined;
+  /** Called once, when the stream ends by itself or from outside. */
+  onClosed: (() => void) | undefined;
+
+  constructor(call: GrpcCall, context: Pick<ServiceContext, 'store' | 'header'>, replies: WatchReplies) {
+    this.#call = call;
+    this.#context = context;
+    this.#replies = replies;
+    call.onMessage = (bytes) => this.#onMessage(bytes);
+    call.onWritable = () => this.#onRead();
+    call.onCancel = () => this.#close();
+  }
+
+  end(status: GrpcStatus): void {
+    this.#close();
+    this.#call.end(status);
+  }
+
+  #close(): void {
+    this.onClosed?.();
+    this.onClosed = undefined;
+    clearTimeout(this.#progressLook);
+    this.#waiting = [];
+    for (const { watch } of this.#watches.values()) watch.close();
+    this.#watches.clear();
+  }
+
+  /** Tells watches that want it how far they have come, if they were sent nothing since the last call. */
+  notifyProgress(): void {
+    if (this.#unreadBytes > 0) return;
+    for (const open of this.#watches.values()) {
+      if (!open.wantsProgress) continue;
+      const revision = this.#revision;
+      if (open.isQuiet && hasReached(open, revision))
+        this.#guard(() => this.#reply({ watchId: open.watchId }, revision));
+      open.isQuiet = true;
+    }
+  }
+
+  get #revision(): Revision {
+    return this.#context.store.revision;
+  }
+
+  #onMessage(bytes: Uint8Array): void {
+    try {
+      const { createRequest, cancelRequest, progressRequest } = decodeMessage('etcdserverpb.WatchRequest', bytes);
+      if (createRequest !== undefined) this.#create(createRequest);
+      else if (cancelRequest !== undefined) this.#wait(() => this.#cancel(cancelRequest.watchId));
+      else if (progressRequest !== undefined) this.#wait(() => this.#answerProgress());
+    } catch (error) {
+      this.#onError(error);
+    }
+  }
+
+  /** Runs a callback of the store or of a timer. An error in it ends this stream only. */
+  #guard(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#onError(error);
+    }
+  }
+
+  #onError(error: unknown): void {
+    this.#close();
+    endWithError(this.#call, error);
+  }
+
+  #wait(act: () => void, isReady = true): Waiting {
+    const waiting = { isReady, act };
+    this.#waiting.push(waiting);
+    this.#goOn();
+    return waiting;
+  }
+
+  #goOn(): void {
+    while (this.#waiting[0]?.isReady === true) this.#waiting.shift()?.act();
+    this.#letTalk();
+  }
+
+  #letTalk(): void {
+    if (this.#isPaused || this.#waiting.length >= WAITING_MAX) this.#call.pause();
+    else this.#call.resume();
+  }
+
+  /**
+   * A watch of what comes next begins behind all that any client was answered before, on whatever node: this one may not have it yet. Without a leader it
+   * begins behind what this node has.
+   */
+  #create(request: WatchCreateRequest): void {
+    if (request.startRevision !== 0) {
+      this.#wait(() => this.#open(request, request.startRevision));
+      return;
+    }
+    let now = 0;
+    const waiting = this.#wait(() => this.#open(request, now + 1), false);
+    this.#context.store.ask(FRESH_READ, (answer) => {
+      now = answer.kind === 'done' ? answer.revision : this.#revision;
+      waiting.isReady = true;
+      if (!this.#call.isOver) this.#guard(() => this.#goOn());
+    });
+  }
+
+  #open(request: WatchCreateRequest, startRevision: Revision): void {
+    const key = request.key.length === 0 ? ZERO : request.key;
+    const { rangeEnd, prevKv, filters, progressNotify: wantsProgress, fragment: takesFragments } = request;
+    const problem = this.#problemOf(key, request);
+    if (problem !== undefined) {
+      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision);
+      return;
+    }
+    const watchId = request.watchId === 0 ? this.#freeId() : request.watchId;
+    const without = [...new Set(filters)].map((filter): KvEvent['kind'] => (filter === 'NOPUT' ? 'put' : 'delete'));
+    let watch: StoreWatch;
+    try {
+      watch = this.#context.store.watch({ key, rangeEnd, startRevision, prevKv, without }, (outcome) =>
+        this.#guard(() => this.#onOutcome(open, outcome)),
+      );
+    } catch (error) {
+      if (!(error instanceof AccessError)) throw error;
+      const cancelReason = asReason(error.message);
+      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason }, this.#revision);
+      return;
+    }
+    const idField = this.#replies.idField(watchId);
+    const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
+    this.#watches.set(watchId, open);
+    if (this.#isPaused) watch.pause();
+    // As etcd, that of the store, also if the watch begins before it. A watch of what comes next begins behind it, even if this node has not come so far.
+    this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
+  }
+
+  #problemOf(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
+    const hasEnd = rangeEnd.length > 1 || (rangeEnd.length === 1 && rangeEnd[0] !== 0);
+    if (hasEnd && compareBytes(key, rangeEnd) >= 0) return REASONS.emptyRange;
+    if (this.#watches.size >= WATCHES_MAX) return REASONS.tooMany;
+    return watchId !== 0 && this.#watches.has(watchId) ? REASONS.duplicateId : undefined;
+  }
+
+  #freeId(): number {
+    while (this.#watches.has(this.#nextId)) this.#nextId += 1;
+    this.#nextId += 1;
+    return this.#nextId - 1;
+  }
+
+  #cancel(watchId: number): void {
+    const open = this.#watches.get(watchId);
+    if (open === undefined) return;
+    this.#watches.delete(watchId);
+    open.watch.close();
+    this.#reply({ watchId, canceled: true }, this.#revision);
+  }
+
+  #onOutcome(open: OpenWatch, outcome: StoreWatchOutcome): void {
+    if (outcome.kind === 'events') {
+      open.isQuiet = false;
+      this.#replies.forEach(outcome, open, this.#send);
+      return;
+    }
+    if (outcome.kind === 'ended') {
+      // The stream ends with it: clients then open all their watches at another node.
+      this.end({ code: STATUS.unavailable, message: `etcdserver: server stopped: ${outcome.reason}` });
+      return;
+    }
+    const { watchId } = open;
+    this.#watches.delete(watchId);
+    if (outcome.kind === 'refused') {
+      this.#reply({ watchId, canceled: true, cancelReason: asReason(outcome.reason) }, this.#revision);
+      return;
+    }
+    const compactRevision = outcome.compacted;
+    this.#reply({ watchId, canceled: true, compactRevision, cancelReason: STORE_ERRORS.compacted }, this.#revision);
+  }
+
+  /** Only once all watches have everything: the client takes it for each of them. */
+  #answerProgress(): void {
+    const revision = this.#revision;
+    for (const open of this.#watches.values()) {
+      if (hasReached(open, revision)) continue;
+      // One answer for all who ask meanwhile.
+      clearTimeout(this.#progressLook);
+      this.#progressLook = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_LOOK_MS).unref();
+      return;
+    }
+    this.#reply({ watchId: NO_WATCH }, revision);
+  }
+
+  #reply(reply: Given<WatchResponse>, revision: Revision): void {
+    this.#send(encodeMessage('etcdserverpb.WatchResponse', { header: this.#context.header.at(revision), ...reply }));
+  }
+
+  readonly #send = (message: Uint8Array, front?: Uint8Array): void => {
+    if (this.#call.send(message, front) || this.#call.isOver) return;
+    this.#unreadBytes += message.length;
+    if (this.#isPaused || this.#unreadBytes <= UNREAD_BYTES_MAX) return;
+    this.#isPaused = true;
+    for (const { watch } of this.#watches.values()) watch.pause();
+    this.#letTalk();
+  };
+
+  #onRead(): void {
+    this.#unreadBytes = 0;
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    for (const { watch } of this.#watches.values()) watch.resume();
+    this.#letTalk();
+  }
+}
+
+/** As etcd has it there: with the number of the error's code in words. */
+function asReason(text: string): string {
+  const code = codeOf(text);
+  return `rpc error: code = ${code.charAt(0).toUpperCase()}${code.slice(1)} desc = ${text}`;
+}
+
+/** A client that is cut off goes on behind the revision that it was told last: that is none before the start of its watch, which may lie in the future. */
+function hasReached({ watch, startRevision }: OpenWatch, revision: Revision): boolean {
+  return watch.progress >= revision && startRevision <= revision + 1;
+}

@@ -1,0 +1,116 @@
+/** What `funkctl` says of an endpoint that is not the one that was meant. Nothing may be changed there. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { logOfNewCluster } from '../../src/core/cluster/identity/cluster-creation.ts';
+import { copyOfLog } from '../../src/core/cluster/replica/recovered-state.ts';
+import { FunkNode } from '../../src/index.ts';
+import { formatEndpoint } from '../../src/model/endpoint.ts';
+import type { ClusterId, NodeId } from '../../src/model/ids.ts';
+import { FakeNodeHandle, fakeMemberId, fakeView } from '../fake-node-handle.ts';
+import type { Ended } from '../tools/hosted-program.ts';
+import { serve } from '../servers/management/cluster-of-two.ts';
+import { again } from './funkctl-program.ts';
+
+const ALPHA = `alpha-${process.pid}`;
+
+describe('funkctl at an endpoint that was not meant', () => {
+  const node = new FunkNode({
+    clusterName: ALPHA,
+    interface: '127.0.0.1',
+    inMemory: true,
+    bootstrap: true,
+    serfEndpoint: ':0',
+  });
+  const at = (name: string): string => {
+    const endpoint = node.view().endpoints.get(name);
+    assert.ok(endpoint !== undefined, name);
+    return formatEndpoint(endpoint);
+  };
+  const ask = (endpoint: string, ...words: string[]): Promise<Ended> => again(['-e', endpoint, ...words]);
+
+  before(async () => {
+    await node.start();
+    while (node.view().state !== 'Operational') await new Promise((resolve) => setTimeout(resolve, 50));
+  });
+  after(() => node.stop());
+
+  it('refuses to touch a cluster of another name than --cluster-name says, and names both', async () => {
+    const management = at('ep.clusterfunk.management');
+    const verbs = [['kv', 'put', 'a', '1'], ['status'], ['drain'], ['shards', 'set', '--replicas', '1']];
+    for (const verb of verbs) {
+      const { code, out, err } = await ask(management, '-n', 'beta', ...verb);
+      assert.deepEqual([code, out], [1, ''], verb.join(' '));
+      assert.ok(err.includes(`is a node of cluster "${ALPHA}", but --cluster-name is "beta"`), err);
+    }
+    assert.equal(node.view().state, 'Operational');
+    assert.equal((await ask(management, '-n', ALPHA, 'kv', 'get', 'a')).err, 'funkctl: key a does not exist\n');
+  });
+
+  it('says which port it was given, and which to use', async () => {
+    const ports = {
+      'ep.serf': 'a gossip port',
+      'ep.raft': 'the Raft port',
+      'ep.http': 'the HTTP port',
+      'ep.client': 'an etcd client port',
+    };
+    for (const [name, words] of Object.entries(ports))
+      for (const verb of [['status'], ['kv', 'get', 'a']]) {
+        const { code, err } = await ask(at(name), ...verb);
+        assert.equal(code, 3);
+        assert.ok(err.startsWith(`funkctl: ${at(name)} is ${words}`), err);
+        assert.match(err, /the management port is 7948 by default/);
+      }
+  });
+
+  it('says that a port is out of range', async () => {
+    const { code, err } = await ask('127.0.0.1:79480', 'status');
+    assert.equal(code, 2);
+    assert.match(err, /port 79480 is above 65535/);
+  });
+});
+
+describe('funkctl where nobody leads', () => {
+  it('says of a backup, in JSON too, that it may lack the latest changes', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'funkctl-backup-'));
+    const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
+    const log = logOfNewCluster(fakeMemberId('n1'), creation);
+    const copy = copyOfLog(log, 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId);
+    assert.ok(copy !== undefined);
+    const served = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state: 'Voting' })));
+    for (const [leader, isWarned] of [
+      ['', true],
+      ['n2', false],
+    ] as const) {
+      served.handle.answers.copy = () => ({ ...copy, takenBy: 'n1' as NodeId, takenAt: 1, ledBy: leader as NodeId });
+      for (const more of [[], ['--json']]) {
+        const file = join(folder, `by-${leader}${more.join('')}`);
+        const { code, out, err } = await again(['-e', served.address, 'backup', file, ...more]);
+        assert.deepEqual([code, /^Warning: .* a restore would lose them/.test(err)], [0, isWarned], err);
+        if (more.length > 0) assert.equal(JSON.parse(out).mayLackChanges, isWarned);
+      }
+    }
+    await served.server.close();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('says whom the cluster waits for, in the place of "no answer in time"', async () => {
+    const waiting = {
+      reason: 'quorum',
+      nodes: [],
+      since: 0,
+      advice: 'start n1 with its data: one more voter is needed',
+    } as const;
+    const served = await serve(new FakeNodeHandle({ ...fakeView({ id: 'n9', state: 'Voting' }), waiting }), {
+      stopGraceMs: 1,
+    });
+    served.handle.answers.drain = () => new Promise(() => undefined);
+    const { code, err } = await again(['-e', served.address, '--timeout', '2s', 'drain']);
+    await served.server.close();
+    assert.equal(code, 4);
+    assert.match(err, /funkctl: the cluster of n9 has no leader: start n1 with its data: one more voter is needed\n$/);
+  });
+});

@@ -1,0 +1,27 @@
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { OutcomeUnknownError, RefusedError } from '../../src/api/handle-errors.ts';
+import { clusterOfTwo } from '../servers/management/cluster-of-two.ts';
+import { again } from './funkctl-program.ts';
+
+it('removes the node that it talks to, also the leader, and one whose answer was lost', async () => {
+  await using cluster = await clusterOfTwo();
+  const { answers, calls } = cluster.leader.handle;
+  const next = cluster.follower.handle;
+  next.change({ ...next.view(), leader: next.view().id, role: 'Leader' });
+  answers.removeNode = () => {
+    delete answers.removeNode;
+    throw new RefusedError('it is the leader');
+  };
+  const removed = { code: 0, out: 'Node n1 removed from cluster\n', err: '' };
+  assert.deepEqual(await again(['-e', cluster.leader.address, 'node', 'rm', 'n1']), removed);
+  assert.ok(calls.some(({ name }) => name === 'stepDown'));
+  const { handle, address } = cluster.follower;
+  handle.change({ ...handle.view(), isRemoved: true });
+  handle.answers.removeNode = () => {
+    throw new OutcomeUnknownError('the connection was closed');
+  };
+  assert.equal((await again(['-e', address, 'node', 'rm', 'n2'])).code, 0);
+  assert.match((await again(['-e', address, 'members'])).out, /^n2 .* removed /m);
+});

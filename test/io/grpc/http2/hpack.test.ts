@@ -1,0 +1,114 @@
+/** Header blocks: the examples of RFC 7541, codes of every length, and blocks that are none. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import { HpackDecoder } from '../../../../src/io/grpc/http2/hpack-decoder.ts';
+import { decodeHuffman } from '../../../../src/io/grpc/http2/huffman.ts';
+import { Http2Fault } from '../../../../src/io/grpc/http2/protocol.ts';
+
+const LIMIT = 16_384;
+
+function decode(decoder: HpackDecoder, hex: string): string[] {
+  const bytes = Buffer.from(hex.replaceAll(' ', ''), 'hex');
+  return decoder.decode(bytes, 0, bytes.length).map(({ name, value }) => `${name}: ${value}`);
+}
+
+function refused(hex: string): string {
+  try {
+    decode(new HpackDecoder(LIMIT), hex);
+  } catch (error) {
+    if (error instanceof Http2Fault) return `${error.errorCode} ${error.message}`;
+    throw error;
+  }
+  return 'accepted';
+}
+
+describe('header blocks', () => {
+  for (const [name, blocks] of [
+    [
+      'plain texts, C.3',
+      [
+        '8286 8441 0f77 7777 2e65 7861 6d70 6c65 2e63 6f6d',
+        '8286 84be 5808 6e6f 2d63 6163 6865',
+        '8287 85bf 400a 6375 7374 6f6d 2d6b 6579 0c63 7573 746f 6d2d 7661 6c75 65',
+      ],
+    ],
+    [
+      'coded texts, C.4',
+      [
+        '8286 8441 8cf1 e3c2 e5f2 3a6b a0ab 90f4 ff',
+        '8286 84be 5886 a8eb 1064 9cbf',
+        '8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf',
+      ],
+    ],
+  ] as const)
+    it(`are read by the examples of the RFC: ${name}`, () => {
+      const decoder = new HpackDecoder(LIMIT);
+      const rest = [':authority: www.example.com'];
+      assert.deepEqual(decode(decoder, blocks[0]), [':method: GET', ':scheme: http', ':path: /', ...rest]);
+      const second = [':method: GET', ':scheme: http', ':path: /', ...rest, 'cache-control: no-cache'];
+      assert.deepEqual(decode(decoder, blocks[1]), second);
+      const third = [':method: GET', ':scheme: https', ':path: /index.html', ...rest, 'custom-key: custom-value'];
+      assert.deepEqual(decode(decoder, blocks[2]), third);
+    });
+
+  it('lose the oldest fields of the table when it is full or made smaller', () => {
+    const decoder = new HpackDecoder(LIMIT);
+    decode(decoder, '4001 6101 31'); // a: 1, kept
+    decode(decoder, '4001 6201 32'); // b: 2, kept
+    assert.deepEqual(decode(decoder, 'be bf'), ['b: 2', 'a: 1']);
+    assert.deepEqual(decode(decoder, '3f09 be'), ['b: 2']); // room for 40 bytes: one field
+    assert.throws(() => decode(decoder, 'bf'), /out of range/);
+    const large = `40 01 63 7f a1 1e ${'78'.repeat(4_000)}`; // c: 4,000 bytes, larger than the table
+    decode(decoder, large);
+    assert.throws(() => decode(decoder, 'be'), /out of range/);
+  });
+
+  it('end the connection when they break the code', () => {
+    assert.match(refused('80'), /^9 .*out of range/);
+    assert.match(refused('ffff ffff ffff ff'), /^9 .*integer is truncated or too large/);
+    assert.match(refused('ff'), /^9 .*integer is truncated or too large/);
+    assert.match(refused('82 3f00'), /^9 .*after the first field/);
+    assert.match(refused('3fe2 1f'), /^9 .*exceeds the limit/);
+    assert.match(refused('00'), /^9 .*string is missing/);
+    assert.match(refused('0005 6161'), /^9 .*truncated/);
+    assert.match(refused('0001 6184 ffff ffff'), /^9 .*invalid Huffman encoding/);
+    assert.match(refused('0001 6181 00'), /^9 .*invalid Huffman encoding/);
+  });
+
+  it('end the connection when few bytes stand for many', () => {
+    const field = `40 01 61 7f a1 1e ${'78'.repeat(4_000)}`; // one field of 4,000 bytes in the table
+    assert.match(refused(`${field} ${'be'.repeat(10)}`), /^11 .*too large/);
+  });
+
+  it('hold symbols with codes of every length', () => {
+    // From the table of the RFC, with the padding behind each.
+    const codes: readonly (readonly [number, string])[] = [
+      [0x26, 'f8'],
+      [0x00, 'ffc7'],
+      [0x5c, 'fffe1f'],
+      [0x01, 'ffffb1'],
+      [0xff, 'fffffbbf'],
+      [0xf9, 'ffffffef'],
+      [0x0a, 'fffffff3'],
+    ];
+    for (const [symbol, hex] of codes) {
+      const bytes = Buffer.from(hex, 'hex');
+      assert.equal(decodeHuffman(bytes, 0, bytes.length), String.fromCharCode(symbol), hex);
+    }
+  });
+
+  it('of any bytes are read or refused', () => {
+    fc.assert(
+      fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), (blocks) => {
+        const decoder = new HpackDecoder(LIMIT);
+        try {
+          for (const bytes of blocks) decoder.decode(Buffer.from(bytes), 0, bytes.length);
+        } catch (error) {
+          assert.ok(error instanceof Http2Fault, String(error));
+        }
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+});

@@ -1,0 +1,187 @@
+/** The certificate authority of three nodes is exchanged: their identities, renewals and management ports are real, gossip and store are not. */
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import { connectManagement, type ManagementClient } from '../../../src/client.ts';
+import { resolveNodeConfig } from '../../../src/config/node-config.ts';
+import { signerOf } from '../../../src/io/tls/authority-exchange.ts';
+import { AuthorityKeys } from '../../../src/io/tls/authority-keys.ts';
+import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
+import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
+import type { NodeKind } from '../../../src/model/node-state.ts';
+import { AuthorityFollower } from '../../../src/node/security/authority-follower.ts';
+import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
+import { GossipKeys } from '../../../src/node/security/gossip-keys.ts';
+import type { NodeLoop } from '../../../src/node/node-loop.ts';
+import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { TestAuthority } from '../../io/tls/test-authority.ts';
+import { KeptLog, serve, type ServedNode } from '../../servers/management/cluster-of-two.ts';
+import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
+
+const FORMER_KEY = new Uint8Array(32).fill(7);
+const ours = new TestAuthority();
+const ROLES: Readonly<Record<string, NodeKind>> = { n1: 'voter', n2: 'voter', n3: 'non-voter' };
+const store = new FakeAuthStore();
+const logger = new KeptLog();
+
+interface TestNode extends ServedNode {
+  readonly identity: CurrentIdentity;
+  readonly keys: AuthorityKeys;
+  readonly cluster: { readonly gossipKeys: readonly Uint8Array[] };
+  /** From then on it takes part. */
+  follow(): void;
+}
+
+const open: (() => unknown)[] = [];
+const nodes = new Map<string, TestNode>();
+const tags = new Map<string, Record<string, string>>();
+let onGossip = (): void => undefined;
+
+function gossip(): void {
+  const members: FakeMember[] = [...nodes].map(([name, { server }]) => ({
+    name,
+    management: server.endpoint,
+    tags: { 'fn.role': ROLES[name] as string, ...tags.get(name) },
+  }));
+  for (const [id, { handle }] of nodes) handle.change(fakeView({ id, leader: 'n1', members }));
+  onGossip();
+}
+
+async function start(id: string, kind: NodeKind): Promise<void> {
+  const identity = ours.node(id, kind);
+  const keys = new AuthorityKeys(undefined, kind === 'voter' ? ours.authority : undefined);
+  const config = { ...resolveNodeConfig({ interface: '127.0.0.1', role: kind }), clusterName: 'demo' };
+  const handle = new FakeNodeHandle(fakeView({ id, leader: 'n1' }), {
+    setTags: ({ tags: changed }) => {
+      tags.set(id, Object.fromEntries([...changed].filter((tag): tag is [string, string] => tag[1] !== undefined)));
+      gossip();
+    },
+  });
+  // Of the core, which has the keys for gossip.
+  const cluster = { gossipKeys: [FORMER_KEY] as readonly Uint8Array[] };
+  const request = ({ keys: changed }: { keys: readonly Uint8Array[] }, answered: (outcome: object) => void): void => {
+    cluster.gossipKeys = changed;
+    answered({ kind: 'done' });
+  };
+  const gossipKeys = new GossipKeys({ cluster, request } as unknown as NodeLoop, undefined);
+  const issuer = {
+    get authority() {
+      return keys.signing;
+    },
+    get nextAuthority() {
+      return keys.next;
+    },
+    prepareAuthority: async (next: TestAuthority['authority']) => {
+      keys.prepare(next);
+      return await gossipKeys.create();
+    },
+    clusterName: 'demo',
+    get gossipKeys() {
+      return cluster.gossipKeys;
+    },
+    isRemoved: () => false,
+  };
+  const served = await serve(handle, { store, identity, issuer });
+  const security = {
+    identity,
+    keys,
+    folder: undefined,
+    config,
+    gossipKeys: undefined,
+    isUnfinished: false,
+    checksOf: () => undefined,
+  };
+  const parts = { security, handle, store, config: () => config, logger, now: Date.now };
+  const follow = (): void => {
+    const renewal = new CertificateRenewal(parts);
+    const follower = new AuthorityFollower({ ...parts, peers: [], gossipKeys, renewal });
+    open.push(
+      () => follower[Symbol.dispose](),
+      () => renewal[Symbol.dispose](),
+    );
+  };
+  open.push(() => served.server.close());
+  nodes.set(id, { ...served, identity, keys, cluster, follow });
+}
+
+/** Repeats a step of the exchange after each change of tags, until nobody is waited for but `late`. */
+async function advance(
+  client: ManagementClient,
+  phase: string,
+  { exchange = '', dropsFormer = false, late = '' } = {},
+): Promise<string> {
+  for (;;) {
+    const changed = new Promise<void>((resolve) => {
+      onGossip = resolve;
+    });
+    const answer = await client.exchangeAuthority({ exchange, dropsFormer });
+    exchange = answer.exchange;
+    if (answer.phase === phase && answer.waitingFor.join() === late) return exchange;
+    if (answer.waitingFor.length > 0) await changed;
+  }
+}
+
+function connect(node: string, credentials: TlsMaterial): Promise<ManagementClient> {
+  return connectManagement(nodes.get(node)?.server.endpoint ?? assert.fail(), { credentials });
+}
+
+after(async () => {
+  for (const close of open.reverse()) await close();
+});
+
+describe('an exchange of the certificate authority', { timeout: 120_000 }, () => {
+  it('waits for every node in each phase, keeps credentials valid until the former one is dropped, and ends them then', async () => {
+    for (const [id, kind] of Object.entries(ROLES)) await start(id, kind);
+    gossip();
+    const former = ours.user('root').material;
+    const [n1, n2, n3] = ['n1', 'n2', 'n3'].map((id) => nodes.get(id) ?? assert.fail());
+    assert(n1 && n2 && n3);
+    n1.follow();
+    n2.follow();
+    using client = await connect('n1', former);
+    await client.createToken({ nodeRole: 'voter' });
+    const exchange = await advance(client, 'trusting', { late: 'n3' });
+    assert.equal((await client.exchangeAuthority({ exchange })).phase, 'trusting');
+    const { status } = await client.status();
+    assert.deepEqual([status.authorityPhase, status.authorityWaitingFor], ['trusting', ['n3']]);
+    await assert.rejects(client.exchangeAuthority({ exchange: 'other' }), /another CA rotation/);
+
+    n3.follow();
+    await advance(client, 'signing', { exchange });
+    const next = store.auth.exchange?.next ?? assert.fail();
+    for (const { identity } of nodes.values()) {
+      assert.equal(signerOf(identity.material.certificate, [next]), next);
+      assert.deepEqual(identity.material.authorities, [ours.authority.certificate, next]);
+    }
+    assert.deepEqual([n1.keys.signing, n1.keys.next], [n2.keys.signing, undefined]);
+    for (const { cluster } of nodes.values()) {
+      assert.deepEqual(cluster.gossipKeys, [n1.cluster.gossipKeys[0], FORMER_KEY]);
+      assert.notDeepEqual(cluster.gossipKeys[0], FORMER_KEY);
+    }
+    (await connect('n3', former)).close();
+
+    const { id } = await client.createToken({ nodeRole: 'voter' });
+    await client.exchangeAuthority({ exchange, dropsFormer: true }).catch(() => undefined);
+    await Promise.all(
+      [...nodes.values()].map(async ({ identity, cluster }) => {
+        while (identity.material.authorities.length > 1)
+          await new Promise<void>((resolve) => {
+            const end = identity.onChange(() => {
+              end();
+              resolve();
+            });
+          });
+        assert.deepEqual(identity.material.authorities, [next]);
+        assert.equal(cluster.gossipKeys.length, 1);
+      }),
+    );
+    await assert.rejects(connect('n1', former));
+    using later = await connect('n1', n2.identity.material);
+    assert.equal((await later.exchangeAuthority({ exchange })).phase, 'ended');
+    const tokens = await later.tokens();
+    assert.deepEqual(
+      tokens.map((token) => token.id),
+      [id],
+      'tokens of the former authority have ended',
+    );
+  });
+});

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, describe, it } from 'node:test';
+import { resolveNodeConfig } from '../../../src/config/node-config.ts';
+import { IdentityFolder } from '../../../src/io/tls/identity-folder.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
+import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
+import { openSecurity } from '../../../src/node/security/open-security.ts';
+import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+
+const dataDir = mkdtempSync(join(tmpdir(), 'funk-renewal-'));
+after(() => rmSync(dataDir, { recursive: true, force: true }));
+const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true };
+const clock = { logger: new KeptLog(), now: Date.now };
+
+describe('the certificate of a voter', () => {
+  it('is renewed at half of its life, again and again, by another key, and kept', async () => {
+    const { signal } = new AbortController();
+    const start = {
+      config,
+      nodeId: 'n1' as NodeId,
+      dataDir,
+      clusterId: undefined,
+      isOnlyVoter: false,
+      peers: [],
+      signal,
+      ...clock,
+    };
+    const security = await openSecurity(start);
+    assert.ok(security !== undefined);
+    const { identity } = security;
+    const first = identity.material;
+    const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
+    using renewal = new CertificateRenewal({ security, handle, config: () => config, lifeMs: 1_000, ...clock });
+    const patience = setTimeout(() => assert.fail('it was not renewed'), 60_000);
+    const renewedTwice = new Promise<void>((resolve) => {
+      let count = 0;
+      identity.onChange(() => {
+        count += 1;
+        if (count === 2) resolve();
+      });
+    });
+    await renewal.renew();
+    await renewedTwice;
+    clearTimeout(patience);
+    const { material } = identity;
+    assert.notEqual(material.key, first.key);
+    assert.ok(Date.parse(new X509Certificate(material.certificate).validTo) < Date.now() + 2_000);
+    assert.deepEqual(new IdentityFolder(dataDir).read()?.material, material);
+  });
+});

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import { ConfigError } from '../../../src/config/config-error.ts';
+import { resolveNodeConfig } from '../../../src/config/node-config.ts';
+import { newToken } from '../../../src/io/tls/token-text.ts';
+import { formatEndpoint } from '../../../src/model/endpoint.ts';
+import { joinByToken, type TokenJoin } from '../../../src/node/security/join-by-token.ts';
+import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { TestAuthority } from '../../io/tls/test-authority.ts';
+import { KeptLog, type ServedNode, serve } from '../../servers/management/cluster-of-two.ts';
+import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
+
+const open: ServedNode[] = [];
+after(() => Promise.all(open.map(({ server }) => server.close())));
+
+/** A node of a cluster, and a token for it. */
+async function cluster(): Promise<{ readonly address: string; readonly token: string }> {
+  const ours = new TestAuthority();
+  const store = new FakeAuthStore();
+  const { text: token, ...made } = newToken(ours.authority.certificate);
+  const use = { kind: 'join', role: 'voter' } as const;
+  store.change({ kind: 'addToken', token: { ...made, use, endsAt: Date.now() + 60_000, isForOneUse: false } });
+  const issuer = { authority: ours.authority, clusterName: 'clusterfunk', gossipKeys: [], isRemoved: () => false };
+  const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
+  const served = await serve(handle, { store, identity: ours.node('n1'), issuer });
+  open.push(served);
+  return { address: formatEndpoint(served.server.endpoint), token };
+}
+
+function joinOf(token: string, join: readonly string[], change: Partial<TokenJoin> = {}): TokenJoin {
+  const config = resolveNodeConfig({ interface: '127.0.0.1', join });
+  const subject = { nodeId: 'n9', hosts: [], clusterName: config.clusterName };
+  const { signal } = new AbortController();
+  return { config, token, subject, logger: new KeptLog(), now: Date.now, signal, peers: [], ...change };
+}
+
+describe('a node with a token', () => {
+  it('takes its certificate from the first node that answers for the cluster of the token', async () => {
+    const [wanted, other] = [await cluster(), await cluster()];
+    const { clusterName, authority } = await joinByToken(joinOf(wanted.token, [other.address, wanted.address]));
+    assert.deepEqual([clusterName, authority !== undefined], ['clusterfunk', true]);
+  });
+
+  it('ends its start when it is refused, and when all whom it knows are of another cluster', async () => {
+    const [wanted, other] = [await cluster(), await cluster()];
+    const refused = (join: TokenJoin, text: RegExp): Promise<void> =>
+      assert.rejects(joinByToken(join), (error) => error instanceof ConfigError && text.test(error.message));
+    await refused(joinOf(wanted.token, [other.address]), /a different cluster than the token/);
+    const join = joinOf(wanted.token, [wanted.address]);
+    await refused({ ...join, subject: { ...join.subject, clusterName: 'shop' } }, /--cluster-name clusterfunk$/);
+  });
+
+  it('says what it waits for, and waits until the node is stopped', async () => {
+    const stop = new AbortController();
+    const logger = new KeptLog();
+    logger.log = (_level, _event, fields) => stop.abort(new Error(String(fields['text'])));
+    const { token } = await cluster();
+    const [gone] = [await cluster()];
+    await open.pop()?.server.close();
+    await assert.rejects(joinByToken(joinOf(token, [gone.address], { signal: stop.signal, logger })), /ECONNREFUSED/);
+  });
+});

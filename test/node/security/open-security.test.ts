@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, describe, it } from 'node:test';
+import { ConfigError } from '../../../src/config/config-error.ts';
+import { resolveNodeConfig } from '../../../src/config/node-config.ts';
+import { certificatesIn, IdentityFolder, IdentityFolderError } from '../../../src/io/tls/identity-folder.ts';
+import { newToken } from '../../../src/io/tls/token-text.ts';
+import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
+import type { Logger } from '../../../src/model/ports/logger.ts';
+import { openSecurity, type SecurityStart } from '../../../src/node/security/open-security.ts';
+import { keepRound } from '../../../src/node/security/secure-rounds.ts';
+import { TestAuthority } from '../../io/tls/test-authority.ts';
+import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { skipOnWindows } from '../../tools/platform-needs.ts';
+
+const DAY_MS = 86_400_000;
+const base = mkdtempSync(join(tmpdir(), 'funk-identity-'));
+after(() => rmSync(base, { recursive: true, force: true }));
+const settings = resolveNodeConfig({ interface: '127.0.0.1' });
+const log = new KeptLog();
+
+function startOf(name: string, change: Partial<SecurityStart> = {}): SecurityStart {
+  return {
+    config: { ...settings, secure: true },
+    nodeId: 'n1' as NodeId,
+    dataDir: join(base, name),
+    clusterId: undefined,
+    logger: log,
+    now: Date.now,
+    signal: new AbortController().signal,
+    isOnlyVoter: false,
+    peers: [],
+    ...change,
+  };
+}
+
+async function refused(start: SecurityStart, text: RegExp): Promise<void> {
+  await assert.rejects(openSecurity(start), (error) => error instanceof ConfigError && text.test(error.message));
+}
+
+describe('the identity of a node', () => {
+  it('is made once for a new cluster, and read at later starts, with or without the option', async () => {
+    const first = await openSecurity(startOf('made'));
+    const [own] = first?.identity.material.certificate.split(/(?<=END CERTIFICATE-----\n)/) ?? [];
+    assert.match(new X509Certificate(own ?? '').subjectAltName ?? '', /\/node\/voter\/n1,/);
+    assert.deepEqual([first?.config.bootstrap, first?.keys.signing !== undefined], [true, true]);
+    const later = startOf('made', { config: settings, clusterId: 'c'.repeat(22) as ClusterId });
+    const second = await openSecurity(later);
+    assert.deepEqual(second?.identity.material, first?.identity.material);
+    assert.deepEqual(second?.keys.signing, first?.keys.signing);
+    assert.equal(second?.config.bootstrap, false);
+    assert.equal(second?.config.keyringFile, join(base, 'made/tls/gossip-keys.json'));
+    assert.equal(await openSecurity(startOf('plain', { config: settings })), undefined);
+  });
+
+  it('is in files that nobody else can read; a start closes them again, and says so', {
+    skip: skipOnWindows('file modes'),
+  }, async () => {
+    await openSecurity(startOf('open'));
+    const path = join(base, 'open/tls/node.pem');
+    assert.deepEqual([statSync(path).mode & 0o777, statSync(join(base, 'open/tls')).mode & 0o777], [0o600, 0o700]);
+    chmodSync(path, 0o644);
+    log.lines.length = 0;
+    await openSecurity(startOf('open'));
+    assert.equal(statSync(path).mode & 0o777, 0o600);
+    assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
+  });
+
+  it('is made for the cluster that the node has data of, and waits there for the other nodes', async () => {
+    const clusterId = 'c'.repeat(22) as ClusterId;
+    const alone = await openSecurity(startOf('alone', { clusterId, isOnlyVoter: true }));
+    assert.deepEqual([alone?.config.bootstrap, alone?.isUnfinished, alone?.identity.plain], [false, true, 'refused']);
+    // As it is started every day.
+    const config = { ...settings, secure: true, join: ['127.0.0.1:1'], bootstrapExpect: 3 };
+    const again = async (): Promise<readonly unknown[]> => {
+      const { identity, config: used } = (await openSecurity(startOf('running', { clusterId, config }))) ?? {};
+      return [identity?.plain, used?.gossipVerifyIncoming, used?.gossipVerifyOutgoing];
+    };
+    assert.deepEqual(
+      [await again(), await again()],
+      [
+        ['sent', false, false],
+        ['sent', false, false],
+      ],
+    );
+    keepRound(join(base, 'running'), 'accepted');
+    assert.deepEqual(await again(), ['accepted', false, true]);
+    keepRound(join(base, 'running'), 'refused');
+    assert.deepEqual(await again(), ['refused', true, true]);
+  });
+
+  it('is signed anew when it has ended, by a node that has the authority', async () => {
+    const first = await openSecurity(startOf('ended'));
+    const now = (): number => Date.now() + 200 * DAY_MS;
+    const second = await openSecurity(startOf('ended', { now }));
+    assert.notEqual(second?.identity.material.certificate, first?.identity.material.certificate);
+    assert.deepEqual(new IdentityFolder(join(base, 'ended')).read()?.material, second?.identity.material);
+  });
+
+  it('waits for a clock that is not set, and says so', async () => {
+    await openSecurity(startOf('clock'));
+    let now = 60_000;
+    const said: string[] = [];
+    const log: Logger['log'] = (_level, _event, { text }) => {
+      said.push(String(text));
+      now = Date.now();
+    };
+    const logger: Logger = { log, child: () => logger };
+    assert.ok((await openSecurity(startOf('clock', { now: () => now, logger }))) !== undefined);
+    assert.match(said.join(), /^this machine's clock shows 1970-01-01T.* waiting until the clock is set$/);
+  });
+
+  it('is usable at once after a clock that was three days ahead is corrected', async () => {
+    await openSecurity(startOf('ahead', { now: () => Date.now() + 3 * DAY_MS }));
+    const security = await openSecurity(startOf('ahead', { signal: AbortSignal.abort() }));
+    const chain = certificatesIn(security?.identity.material.certificate ?? '');
+    assert.deepEqual(
+      chain.map((pem) => Date.parse(new X509Certificate(pem).validFrom) < Date.now()),
+      [true, true],
+    );
+  });
+
+  it('names the remedy when the CA is not valid yet by a plausible clock', async () => {
+    await openSecurity(startOf('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
+    const logger = new KeptLog();
+    await assert.rejects(openSecurity(startOf('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
+    assert.match(JSON.stringify(logger.lines), /a clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//);
+  });
+
+  it('is refused with what to do when it does not fit', async () => {
+    await openSecurity(startOf('other'));
+    const token = newToken(new TestAuthority().authority.certificate).text;
+    await refused(
+      startOf('other', { nodeId: 'n2' as NodeId }),
+      /contains the certificate of n1, but this node is n2: move/,
+    );
+    await refused(startOf('other', { config: { ...settings, token } }), /a different cluster than .*other[\\/]tls/);
+    const joining = { ...settings, secure: true, join: ['127.0.0.1:1'] };
+    await refused(
+      startOf('new', { config: joining }),
+      /secure: this option creates a new cluster .*: to join .* use --token/,
+    );
+    await refused(
+      startOf('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }),
+      /secure: cannot be combined/,
+    );
+    await refused(startOf('new', { config: { ...settings, plainConnections: 'sent' } }), /has no certificate yet/);
+    await refused(startOf('new', { config: { ...settings, token: 'hunter2' } }), /neither a token.*\(ENOENT\)$/);
+    await refused(
+      startOf('new', { config: { ...settings, token: token.slice(0, 60) } }),
+      /token: the value is truncated/,
+    );
+    writeFileSync(join(base, 'other/tls/node.pem'), 'x');
+    await assert.rejects(openSecurity(startOf('other')), IdentityFolderError);
+  });
+});

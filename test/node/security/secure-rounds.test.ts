@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, describe, it } from 'node:test';
+import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
+import type { PlainConnections } from '../../../src/io/tls/tls-identity.ts';
+import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
+import type { MemberStatus } from '../../../src/model/member.ts';
+import type { MemberView } from '../../../src/model/node-view.ts';
+import { TAG_PLAIN, TAG_ROLE } from '../../../src/model/tags.ts';
+import { keepRound, keptRound, SecureRounds } from '../../../src/node/security/secure-rounds.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+import { TestAuthority } from '../../io/tls/test-authority.ts';
+import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+
+const authority = new TestAuthority();
+
+/** Nodes that see each other's tags at once. */
+class Cluster {
+  readonly rounds: Map<string, SecureRounds> = new Map();
+  readonly identities: Map<string, CurrentIdentity> = new Map();
+  /** Each change with the node that made it. */
+  readonly steps: string[] = [];
+  readonly #handles: FakeNodeHandle[] = [];
+  #members: MemberView[] = [];
+
+  /** `round`: undefined for a node without a certificate. */
+  add(id: string, round: PlainConnections | undefined, status: MemberStatus = 'alive'): void {
+    const tags = new Map([[TAG_ROLE, 'voter'], ...(round === undefined ? [] : [[TAG_PLAIN, round] as const])]);
+    this.#members = [...this.#members.filter(({ name }) => name !== id), { ...fakeMember({ name: id }), status, tags }];
+    if (round !== undefined && status === 'alive') this.#run(id, round);
+    this.#spread();
+  }
+
+  #run(id: string, round: PlainConnections): void {
+    const identity = new CurrentIdentity(authority.node(id).material, round);
+    const handle = new FakeNodeHandle(fakeView({ id }), {
+      setTags: ({ tags }) => {
+        const change = ({ name, ...one }: MemberView): MemberView =>
+          name === id
+            ? { name, ...one, tags: new Map([...one.tags, ...tags]) as MemberView['tags'] }
+            : { name, ...one };
+        this.#members = this.#members.map(change);
+        this.#spread();
+      },
+    });
+    this.#handles.push(handle);
+    const rounds = new SecureRounds({ identity, dataDir: undefined, logger: new KeptLog() });
+    this.rounds.set(id, rounds);
+    this.identities.set(id, identity);
+    handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION });
+    rounds.run({ handle, onRound: async (next) => void this.steps.push(`${id} ${next}`) });
+  }
+
+  #spread(): void {
+    for (const handle of this.#handles) {
+      handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION });
+      handle.emit({ kind: 'leaseGained' });
+    }
+  }
+}
+
+describe('a running cluster that is secured', () => {
+  const { signal } = new AbortController();
+
+  it('goes on together, and only when every node has a certificate', async () => {
+    const cluster = new Cluster();
+    cluster.add('a', 'sent');
+    cluster.add('b', undefined);
+    cluster.add('c', undefined, 'failed');
+    cluster.add('serf', undefined, 'left');
+    const first = cluster.rounds.get('a') ?? assert.fail();
+    const unready = [
+      'without a certificate: b (restart with a --token from "funkctl token create")',
+      'down, and without a certificate: c (start with --token, or remove with "funkctl node rm")',
+    ];
+    assert.deepEqual(first.notReady, unready);
+    await assert.rejects(first.finish(signal), /not all nodes are ready: without a certificate: b .*: c /);
+
+    cluster.add('b', 'sent');
+    cluster.add('c', 'sent');
+    assert.deepEqual([first.notReady, cluster.steps], [[], []]);
+    await first.finish(signal);
+    // Nobody refuses connections without TLS before all use it.
+    assert.deepEqual(cluster.steps.slice(0, 3).sort(), ['a accepted', 'b accepted', 'c accepted']);
+    assert.deepEqual(cluster.steps.slice(3).sort(), ['a refused', 'b refused', 'c refused']);
+    assert.deepEqual(
+      [...cluster.identities.values()].map(({ plain }) => plain),
+      ['refused', 'refused', 'refused'],
+    );
+    await assert.rejects(first.finish(signal), /already secured/);
+  });
+
+  it('waits no longer than who asked, and goes on when a node that held it up is back', async () => {
+    const cluster = new Cluster();
+    cluster.add('a', 'accepted');
+    cluster.add('b', 'sent');
+    const first = cluster.rounds.get('a') ?? assert.fail();
+    await new Promise((resolve) => setImmediate(resolve));
+    assert.equal(cluster.identities.get('b')?.plain, 'accepted', 'it follows');
+    cluster.add('c', undefined);
+    await assert.rejects(first.finish(signal), /certificate: c/);
+    cluster.add('c', 'accepted');
+    await first.finish(signal);
+    assert.equal(cluster.identities.get('c')?.plain, 'refused');
+  });
+
+  it('is remembered by its nodes', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'funk-rounds-'));
+    after(() => rmSync(folder, { recursive: true, force: true }));
+    keepRound(folder, 'refused');
+    assert.equal(keptRound(folder), undefined, 'it was created secured');
+    keepRound(folder, 'sent');
+    keepRound(folder, 'refused');
+    assert.equal(keptRound(folder), 'refused');
+  });
+});

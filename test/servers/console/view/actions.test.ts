@@ -1,0 +1,111 @@
+/** Each action of the page does what the command that it shows does. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { after, before, describe, it } from 'node:test';
+import { type Action, actionsFor, weightAction } from '../../../../src/servers/console/view/actions.ts';
+import { rowsOf } from '../../../../src/servers/console/view/member-rows.ts';
+import {
+  defaultWeightAction,
+  endResizeAction,
+  includeAction,
+  pauseAction,
+  pinAction,
+  releaseAction,
+  resizeAction,
+  resumeAction,
+  spanIn,
+  unpinAction,
+} from '../../../../src/servers/console/view/placement-actions.ts';
+import { DEFAULT_SHARD_SETTINGS } from '../../../../src/model/shard-settings.ts';
+import { type FakeCall, FakeNodeHandle, fakeView } from '../../../fake-node-handle.ts';
+import { type ServedNode, serve } from '../../management/cluster-of-two.ts';
+import { again } from '../../../cmd/funkctl-program.ts';
+import { pictureOf } from './pictures.ts';
+import { shellWord } from '../../../../src/model/text/printed-text.ts';
+
+const view = fakeView({ id: 'n1', leader: 'n1' });
+const [row] = rowsOf(pictureOf(view));
+const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
+const READS = ['planShards', 'copy'];
+
+describe('the actions of the page', () => {
+  let node: ServedNode;
+  before(async () => {
+    node = await serve(new FakeNodeHandle(view, { configureShards: () => DEFAULT_SHARD_SETTINGS }));
+    // What answers is loaded with the first question: on a busy machine that takes longer than funkctl waits for a connection.
+    await node.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, asker });
+  });
+  after(() => node.server.close());
+
+  /** What the node is asked to do meanwhile. */
+  async function changesOf(act: () => Promise<unknown>): Promise<readonly FakeCall[]> {
+    const from = node.handle.calls.length;
+    node.handle.change(view);
+    await act();
+    return node.handle.calls.slice(from).filter(({ name }) => !READS.includes(name));
+  }
+
+  it('do what their commands do', async () => {
+    assert.ok(row !== undefined);
+    const reason = "Ann's new switch; rack 2";
+    const actions: readonly Action[] = [
+      ...actionsFor(row, undefined),
+      ...actionsFor({ ...row, shards: 0 }, 'n1'),
+      weightAction('n2', 0.5),
+      defaultWeightAction('n2'),
+      includeAction('n2'),
+      pinAction({ from: 0, to: 9 }, 'n3'),
+      unpinAction({ from: 7, to: 7, node: 'n3' }),
+      resizeAction(200),
+      endResizeAction('done', 200),
+      endResizeAction('abort', 200),
+      pauseAction({ holder: 'ann b', reason, time: '2h', forMs: 7_200_000 }),
+      resumeAction('ann b'),
+    ];
+    for (const { name, command, method, request } of actions) {
+      // As a shell takes it apart.
+      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
+      const [program, ...args] = words.trimEnd().split('\n');
+      assert.equal(program, 'funkctl');
+      const byCommand = await changesOf(async () => {
+        const { code, err } = await again(['-e', node.address, '--timeout', '60s', ...args]);
+        assert.equal(code, 0, `${command}: ${err}`);
+      });
+      const byPage = await changesOf(async () => {
+        const answer = await node.server.ask({ method, request, asker });
+        assert.equal(answer.kind, 'done', `${name}: ${JSON.stringify(answer)}`);
+      });
+      assert.ok(byPage.length > 0, name);
+      assert.deepEqual(byPage, byCommand, command);
+    }
+  });
+
+  it('release a lock only while the same process has it', async () => {
+    const put = { key: Buffer.from('a/.lock/x/5-1'), value: Buffer.from('w1') };
+    const change = (method: string, request: object) => node.server.ask({ method, request, asker });
+    await change('funk.v1.Kv/Put', put);
+    const told = { key: 'a/.lock/x/5-1', standing: 'has', by: 'w1', leftSeconds: 5, ttlSeconds: 10 } as const;
+    const late = releaseAction('lock x', { ...told, token: 9 });
+    const now = releaseAction('lock x', { ...told, token: 2 });
+    assert.equal(now.command, 'funkctl kv del a/.lock/x/5-1');
+    const succeeded = async ({ method, request }: Action): Promise<unknown> => {
+      const answer = await change(method, request);
+      return answer.kind === 'done' && (answer.response as { readonly succeeded: boolean }).succeeded;
+    };
+    assert.deepEqual([await succeeded(late), await succeeded(now), await succeeded(now)], [false, true, false]);
+  });
+
+  it('show where shards would go when a node is undrained', () => {
+    assert.ok(row !== undefined);
+    const undrain = actionsFor({ ...row, shards: 0 }, undefined).find(({ name }) => name === 'Undrain');
+    assert.deepEqual(undrain?.plan, { joined: ['n1'] });
+  });
+
+  it('take shards as people write them, and names as a shell needs them', () => {
+    assert.deepEqual(spanIn(' 0 - 99', 100), { from: 0, to: 99 });
+    assert.deepEqual(spanIn('7', 100), { from: 7, to: 7 });
+    for (const wrong of ['', 'x', '9-7', '100', '5-100', '-1']) assert.equal(spanIn(wrong, 100), undefined, wrong);
+    assert.equal(shellWord("it's"), `"it's"`);
+  });
+});

@@ -1,0 +1,43 @@
+/** The lines of the timeline. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { happenedBetween } from '../../../../src/servers/console/view/happenings.ts';
+import type { NodeView } from '../../../../src/model/node-view.ts';
+import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
+import { pictureOf } from './pictures.ts';
+
+const view = fakeView({ id: 'n1', leader: 'n2' });
+
+function linesAfter(change: Partial<NodeView>): string[] {
+  return happenedBetween(pictureOf(view), pictureOf({ ...view, ...change })).map(({ text }) => text);
+}
+
+describe('what happened between two pictures', () => {
+  it('says nothing when the page has just been opened, or nothing has changed', () => {
+    assert.deepEqual(happenedBetween(undefined, pictureOf(view)), []);
+    assert.deepEqual(linesAfter({}), []);
+  });
+
+  it('tells of a new leader, and whose place it takes', () => {
+    assert.deepEqual(linesAfter({ leader: 'n3' as NodeView['leader'] }), [
+      'n3 was elected leader in place of n2, term 3',
+    ]);
+    assert.deepEqual(linesAfter({ leader: undefined }), ['n2 does not lead any more']);
+  });
+
+  it('tells who has lost all its shards, before gossip knows that it is dead', () => {
+    assert.deepEqual(linesAfter({ shardMap: fakeShardMap(['n1', 'n3'], 100, 50) }), [
+      '67 shards have a new owner: n2 serves none now',
+    ]);
+  });
+
+  it('tells of members one by one, and of many in one line', () => {
+    const failed = (names: readonly string[]): NodeView['members'] =>
+      view.members.map((member) => (names.includes(member.name) ? { ...member, status: 'failed' } : member));
+    assert.deepEqual(linesAfter({ members: failed(['n3']) }), ['n3 does not answer: it is dead or cut off']);
+    const others = Array.from({ length: 40 }, (_, at) => ({ ...view.members[0], name: `w${at}` }));
+    assert.deepEqual(linesAfter({ members: [...view.members, ...others] as NodeView['members'] }), [
+      '40 members joined: w0, w1, w10, …',
+    ]);
+  });
+});

@@ -1,0 +1,32 @@
+/** Keys of the store as the page shows them. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { type KeyPair, levelOf, rangeOf } from '../../../../src/servers/console/view/keys.ts';
+
+function pairs(...keys: readonly string[]): KeyPair[] {
+  return keys.map((key, at) => ({ key, createRevision: at + 2, modRevision: at + 2, version: 1, lease: '0' }));
+}
+
+describe('the keys of the store', () => {
+  it('are shown as folders, one level at a time', () => {
+    const all = pairs('/registry/a', '/registry/b', 'plain', 'shop/carts/1', 'shop/carts/2');
+    const { folders, keys } = levelOf(all, '');
+    assert.deepEqual(folders, [
+      { prefix: '/registry/', count: 2 },
+      { prefix: 'shop/', count: 2 },
+    ]);
+    assert.deepEqual(
+      keys.map(({ key }) => key),
+      ['plain'],
+    );
+    assert.deepEqual(levelOf(all.slice(3), 'shop/carts/').keys.length, 2);
+  });
+
+  it('are read from their prefix up to the next one', () => {
+    const bytes = (text: string): number[] => [...rangeOf(new TextEncoder().encode(text)).rangeEnd];
+    assert.deepEqual(bytes('shop/'), [...new TextEncoder().encode('shop0')]);
+    assert.deepEqual(rangeOf(Uint8Array.of()), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
+    assert.deepEqual(rangeOf(Uint8Array.of(7, 255)).rangeEnd, Uint8Array.of(8));
+    assert.deepEqual(rangeOf(Uint8Array.of(255)).rangeEnd, Uint8Array.of(0));
+  });
+});

@@ -1,0 +1,54 @@
+/** The filter above the members. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { filtered, rowsOf, sorted } from '../../../../src/servers/console/view/member-rows.ts';
+import { fakePicture } from './pictures.ts';
+
+const rows = rowsOf(
+  fakePicture({
+    id: 'n1',
+    leader: 'n1',
+    members: [
+      { name: 'n1', tags: { zone: 'a' } },
+      { name: 'n2', tags: { zone: 'b', rack: '7' } },
+      { name: 'web', raft: '', status: 'failed', tags: { zone: 'a' } },
+    ],
+  }),
+);
+const named = (text: string): string[] => filtered(rows, text).map(({ name }) => name);
+
+describe('the rows of members', () => {
+  it('are found by words, columns and tags, and by what does not fit', () => {
+    assert.deepEqual(named(''), ['n1', 'n2', 'web']);
+    assert.deepEqual(named('zone:a'), ['n1', 'web']);
+    assert.deepEqual(named('zone:a -status:alive'), ['web']);
+    assert.deepEqual(named('rack=7'), ['n2']);
+    assert.deepEqual(named('LEADER'), ['n1']);
+    assert.deepEqual(named('10.0.0.2:7946'), ['n2']);
+    assert.deepEqual(named('nothing'), []);
+  });
+
+  it('are sorted by what members tell, those that tell nothing last', () => {
+    const known = new Map([
+      ['n2', { version: '0.10.0', loopDelayMs: 1 }],
+      ['web', { version: '0.9.0', loopDelayMs: 1 }],
+    ]);
+    const orders = [false, true].map((isDown) =>
+      sorted(rows, { column: 'version', isDown }, known)
+        .map(({ name }) => name)
+        .join(),
+    );
+    assert.deepEqual(orders, ['web,n2,n1', 'n2,web,n1']);
+  });
+
+  it('are sorted by a column, and by name where it is the same', () => {
+    assert.deepEqual(
+      sorted(rows, { column: 'shards', isDown: true }).map(({ name, shards }) => [name, shards]),
+      [
+        ['n2', 50],
+        ['n1', 50],
+        ['web', 0],
+      ],
+    );
+  });
+});

@@ -1,0 +1,51 @@
+/** From a node's view to what the page knows, through the messages between them. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { factsOf, shardAt, withMessage } from '../../../../src/servers/console/view/picture.ts';
+import { findingsOf } from '../../../../src/model/verdict.ts';
+import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
+import { fakePicture, pictureOf } from './pictures.ts';
+
+describe('the picture of a cluster', () => {
+  it('has each shard with its owner, fencing token and standbys', () => {
+    const map = { ...fakeShardMap(['n1', 'n2', 'n3'], 300), standbys: [new Uint16Array(300).fill(2)] };
+    map.epochs[4] = 9_000_000_000_000;
+    const picture = pictureOf({ ...fakeView({ id: 'n1', leader: 'n1' }), shardMap: map });
+    const shown = picture.map;
+    assert.ok(shown !== undefined);
+    assert.deepEqual(shown.counts, [100, 100, 100]);
+    assert.deepEqual(shardAt(shown, 4), { shard: 4, owner: 'n2', epoch: 9_000_000_000_000, standbys: ['n3'] });
+    assert.equal(shardAt(shown, 300), undefined);
+  });
+
+  it('gives the verdict its facts', () => {
+    const members = [{ name: 'n1' }, { name: 'n2', status: 'failed' as const }, { name: 'n3' }];
+    const facts = factsOf(fakePicture({ id: 'n1', leader: 'n1', members, shardCount: 99 }));
+    assert.equal(facts.unserved, 33);
+    assert.deepEqual(
+      facts.members.map(({ name, isVoter }) => [name, isVoter]),
+      [
+        ['n1', true],
+        ['n2', true],
+        ['n3', true],
+      ],
+    );
+    assert.equal(findingsOf(facts)[0].severity, 'fault');
+  });
+
+  it('says that the leader is down before gossip does, and what that means', () => {
+    const before = fakePicture({ id: 'n1', leader: 'n2', shardCount: 99 });
+    const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
+    const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
+    assert.deepEqual(after && findingsOf(factsOf(after)).map(({ text }) => text), [
+      '33 of 99 shards have lost their owner and are being reassigned.',
+      'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
+    ]);
+  });
+
+  it('counts a voter that gossip does not know as lost', () => {
+    const view = fakeView({ id: 'n1', leader: 'n1' });
+    const facts = factsOf(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
+    assert.deepEqual(facts.members.at(-1), { name: 'n3', status: '', isVoter: true, room: '', ailment: '' });
+  });
+});

@@ -1,0 +1,29 @@
+/** Pictures of clusters for tests: what the page would know of a node with this view. */
+import type { PictureMessage } from '../../../../src/servers/console/view/messages.ts';
+import { type Picture, withMessage } from '../../../../src/servers/console/view/picture.ts';
+import type { NodeView } from '../../../../src/model/node-view.ts';
+import { PictureFeed } from '../../../../src/servers/console/picture-feed.ts';
+import { FakeNodeHandle, type FakeViewOptions, fakeView } from '../../../fake-node-handle.ts';
+import { failTest } from '../../../fake-failures.ts';
+
+export const WALL = 1_700_000_000_000;
+
+export function pictureOf(view: NodeView): Picture {
+  const feed = new PictureFeed({
+    handle: new FakeNodeHandle(view),
+    reportFailure: failTest,
+    wall: () => WALL,
+    reach: () => Promise.resolve(true),
+    facts: () => ({ version: '1.2.3', certificate: null }),
+  });
+  let picture: Picture | undefined;
+  feed.open((message) => {
+    picture = withMessage(picture, JSON.parse(message) as PictureMessage);
+  })();
+  if (picture === undefined) throw new Error('the feed begins with the whole picture');
+  return picture;
+}
+
+export function fakePicture(options: FakeViewOptions): Picture {
+  return pictureOf(fakeView(options));
+}

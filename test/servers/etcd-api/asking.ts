@@ -1,0 +1,53 @@
+/** Asks a service of a node that runs no server. */
+import assert from 'node:assert/strict';
+import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../../src/servers/etcd-api/codec/message-codec.ts';
+import { MessageWriter } from '../../../src/servers/etcd-api/codec/message-writer.ts';
+import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
+import type { Service, ServiceContext } from '../../../src/servers/etcd-api/service.ts';
+import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { FAKE_LOGINS } from './fake-logins.ts';
+import { FakeCall } from './fake-call.ts';
+import { FakeStoreAccess } from './fake-store-access.ts';
+
+export interface FakeContext extends ServiceContext {
+  readonly handle: FakeNodeHandle;
+  readonly store: FakeStoreAccess;
+}
+
+/** n1, which leads n2 and n3 unless the handle says otherwise. */
+export function contextOf(
+  handle: FakeNodeHandle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })),
+  store: FakeStoreAccess = new FakeStoreAccess(),
+): FakeContext {
+  return { handle, store, header: new ReplyHeader(handle.view()), writer: new MessageWriter(), logins: FAKE_LOGINS };
+}
+
+/** The replies, or `number text` of the error. */
+export async function replies<Path extends keyof Methods>(
+  service: Service,
+  path: Path,
+  request: Given<Messages[Methods[Path]['request']]>,
+  metadata: Readonly<Record<string, string>> = {},
+): Promise<Messages[Methods[Path]['response']][] | string> {
+  const method = service[path];
+  assert(method?.kind === 'unary', `${path} is served`);
+  const call = new FakeCall(metadata);
+  method.handle(call, encodeMessage(METHODS[path].request, request as never));
+  const { code, message } = await call.status;
+  return code === 0
+    ? call.sent.map((bytes) => decodeMessage(METHODS[path].response, bytes) as Messages[Methods[Path]['response']])
+    : `${code} ${message.replace('etcdserver: ', '')}`;
+}
+
+/** The only reply. */
+export async function reply<Path extends keyof Methods>(
+  service: Service,
+  path: Path,
+  request: Given<Messages[Methods[Path]['request']]>,
+): Promise<Messages[Methods[Path]['response']]> {
+  const all = await replies(service, path, request);
+  assert(typeof all !== 'string', `${path}: ${String(all)}`);
+  assert.equal(all.length, 1);
+  return all[0] as Messages[Methods[Path]['response']];
+}

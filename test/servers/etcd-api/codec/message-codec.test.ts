@@ -1,0 +1,120 @@
+/** Every message of `proto/etcd` is encoded and decoded as the protobuf library does it. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { loadSync } from '@grpc/proto-loader';
+import fc from 'fast-check';
+import { DecodeError } from '../../../../src/base/errors.ts';
+import { FIELDS } from '../../../../src/gen/etcd-messages.ts';
+import {
+  decodeMessage,
+  defaultOf,
+  encodeMessage,
+  type Field,
+  fieldsOf,
+  type MessageName,
+} from '../../../../src/servers/etcd-api/codec/message-codec.ts';
+import { ROOT } from '../../../tools/source-tree.ts';
+
+const FOLDER: string = join(ROOT, 'proto');
+const NAMES = Object.keys(FIELDS) as MessageName[];
+
+interface Codec {
+  serialize(message: object): Buffer;
+  deserialize(bytes: Buffer): object;
+}
+
+const library = loadSync(
+  readdirSync(join(FOLDER, 'etcd')).map((file) => `etcd/${file}`),
+  { includeDirs: [FOLDER], longs: String, enums: String, defaults: true, arrays: true },
+) as unknown as Readonly<Record<string, Codec>>;
+
+function valueOf(field: Field, depth: number): fc.Arbitrary<unknown> {
+  if (field.values !== undefined) return fc.constantFrom(...field.values);
+  switch (field.type) {
+    case 'bytes':
+      return fc.uint8Array({ maxLength: 200 }).map((bytes) => new Uint8Array(bytes));
+    case 'string':
+      return fc.string({ unit: 'grapheme', maxLength: 20 });
+    case 'bool':
+      return fc.boolean();
+    case 'uint32':
+      return fc.nat(0xffff_ffff);
+    case 'uint64':
+      return fc.maxSafeNat();
+    case 'int64':
+      return fc.oneof(fc.maxSafeInteger(), fc.integer({ min: -300, max: 300 }));
+    case 'int64-text':
+      return fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map(String);
+    case 'uint64-text':
+      return fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }).map(String);
+    default:
+      return messageOf(field.type as MessageName, depth + 1);
+  }
+}
+
+/** Of a group at most one field is there. */
+function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, unknown>> {
+  const fields = fieldsOf(name);
+  const group = fields.filter((field) => field.isInGroup);
+  return fc.nat(group.length).chain((chosen) =>
+    fc.record(
+      Object.fromEntries(
+        fields.map((field) => {
+          const isAbsent = (field.isInGroup && field !== group[chosen]) || (depth > 3 && field.type.includes('.'));
+          if (isAbsent) return [field.name, fc.constant(defaultOf(field))];
+          const value = valueOf(field, depth);
+          return [field.name, field.isList ? fc.array(value, { maxLength: 2 }) : value];
+        }),
+      ),
+      { noNullPrototype: true },
+    ),
+  );
+}
+
+/** As the library tells it: numbers of 64 bits as texts, Buffers, null for a message that is missing. */
+function told(value: unknown): unknown {
+  return JSON.parse(
+    JSON.stringify(value, (_, held: unknown) => {
+      if (held instanceof Uint8Array) return Buffer.from(held).toString('hex');
+      if (typeof held === 'object' && held !== null && 'type' in held && held.type === 'Buffer')
+        return Buffer.from((held as unknown as { data: number[] }).data).toString('hex');
+      if (typeof held === 'number') return String(held);
+      return held === null ? undefined : held;
+    }),
+  );
+}
+
+test('messages are those of the protobuf library, both ways', () => {
+  for (const name of NAMES) {
+    const codec = library[name] as Codec;
+    fc.assert(
+      fc.property(messageOf(name), (message) => {
+        const bytes = encodeMessage(name, message);
+        assert.deepEqual(told(codec.deserialize(Buffer.from(bytes))), told(message), name);
+        assert.deepEqual(decodeMessage(name, codec.serialize(message)), message, name);
+      }),
+      { numRuns: 3, seed: 7 },
+    );
+  }
+});
+
+test('bytes that are no message are refused, and fields that are unknown are passed over', () => {
+  const put = encodeMessage('etcdserverpb.PutRequest', { key: Uint8Array.of(1), lease: '-5' });
+  for (const bytes of [
+    put.subarray(0, 2),
+    Uint8Array.of(8, 1),
+    Uint8Array.of(0, 1),
+    Uint8Array.of(0x0b),
+    Buffer.alloc(30, 255),
+  ])
+    assert.throws(() => decodeMessage('etcdserverpb.PutRequest', bytes), DecodeError);
+  const further = Buffer.concat([
+    put,
+    Uint8Array.of(0xf8, 7, 1),
+    Uint8Array.of(0xfa, 7, 1, 1),
+    Uint8Array.of(0xfd, 7, 0, 0, 0, 0),
+  ]);
+  assert.deepEqual(decodeMessage('etcdserverpb.PutRequest', further), decodeMessage('etcdserverpb.PutRequest', put));
+});

@@ -1,0 +1,52 @@
+/** A call without a connection: keeps what a method answers. */
+import type { Peer } from '../../../src/model/access.ts';
+import { Metadata } from '../../../src/io/grpc/metadata.ts';
+import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
+import { type GrpcStatus, INTERNAL_ERROR } from '../../../src/io/grpc/status.ts';
+import { failTest } from '../../fake-failures.ts';
+
+export class FakeCall implements GrpcCall {
+  readonly path = '/test';
+  readonly metadata: Metadata;
+  readonly peer: Peer = { address: '127.0.0.1:1', identity: undefined };
+  readonly deadline: number = Number.POSITIVE_INFINITY;
+  isOver = false;
+  onMessage: ((message: Uint8Array) => void) | undefined = undefined;
+  onEnd: (() => void) | undefined = undefined;
+  onCancel: (() => void) | undefined = undefined;
+  onWritable: (() => void) | undefined = undefined;
+  readonly sent: Uint8Array[] = [];
+  /** How the call ended. */
+  readonly status: Promise<GrpcStatus>;
+  #end: (status: GrpcStatus) => void = () => undefined;
+
+  constructor(metadata: Readonly<Record<string, string>> = {}) {
+    this.metadata = new Metadata(Object.entries(metadata).map(([name, value]) => ({ name, value, isValid: true })));
+    this.status = new Promise((resolve) => {
+      this.#end = resolve;
+    });
+  }
+
+  pause(): void {}
+  resume(): void {}
+
+  send(message: Uint8Array, front?: Uint8Array): boolean {
+    if (!this.isOver) this.sent.push(front === undefined ? message : Buffer.concat([front, message]));
+    return true;
+  }
+
+  reply(message: Uint8Array): void {
+    this.send(message);
+    this.end();
+  }
+
+  fail(error: unknown): void {
+    failTest(error, this.path);
+    this.end(INTERNAL_ERROR);
+  }
+
+  end(status: GrpcStatus = { code: 0, message: '' }): void {
+    this.isOver = true;
+    this.#end(status);
+  }
+}

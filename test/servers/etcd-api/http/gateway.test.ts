@@ -1,0 +1,133 @@
+/** The JSON gateway, as `curl` and scripts use it, with wrong input and with pages of browsers. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { Server } from 'node:http';
+import { connect, type AddressInfo } from 'node:net';
+import { after, before, test } from 'node:test';
+import { EtcdError } from '../../../../src/servers/etcd-api/etcd-error.ts';
+import { decodeMessage, encodeMessage } from '../../../../src/servers/etcd-api/codec/message-codec.ts';
+import { createGateway } from '../../../../src/servers/etcd-api/http/gateway.ts';
+import { unary } from '../../../../src/servers/etcd-api/service.ts';
+import type { GrpcMethod } from '../../../../src/io/grpc/grpc-call.ts';
+import { failTest } from '../../../fake-failures.ts';
+
+const GRANT = '/etcdserverpb.Lease/LeaseGrant';
+const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
+const text = (value: string): string => Buffer.from(value).toString('base64');
+
+/** Answers each request on the stream with its ID, and fails at 13. */
+const keepAlive: GrpcMethod = {
+  kind: 'stream',
+  open: (call) => {
+    call.onMessage = (message) => {
+      const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
+      if (ID === '13') call.end({ code: 14, message: 'etcdserver: no leader' });
+      else call.send(encodeMessage('etcdserverpb.LeaseKeepAliveResponse', { ID, TTL: 5 }));
+    };
+    call.onEnd = () => call.end();
+  },
+};
+
+let server: Server;
+let url = '';
+before(async () => {
+  const methods = new Map(
+    Object.entries({
+      ...unary('/etcdserverpb.KV/Put', ({ key, value, lease }, { metadata }) => {
+        if (key.length === 0) throw new EtcdError('invalidArgument', 'etcdserver: key is not provided');
+        const version = metadata.get('authorization') === 'secret' ? 7 : 0;
+        return { prevKv: { key, value, lease, version } };
+      }),
+      ...unary(GRANT, ({ ID, TTL }) => ({ ID, TTL, error: '</script>' })),
+      [KEEP_ALIVE]: keepAlive,
+    }),
+  );
+  const page = async (): Promise<{ status: number; contentType: string; body: string }> => ({
+    ...{ status: 200, contentType: 'text/plain', body: 'well\n' },
+  });
+  server = createGateway({ methods, pages: new Map([['/health', page]]), reportFailure: failTest });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+});
+after(() => server.close());
+
+async function post(path: string, body: unknown, headers: Record<string, string> = {}): Promise<[number, string]> {
+  const sent = typeof body === 'string' ? body : JSON.stringify(body);
+  const answer = await fetch(`${url}${path}`, {
+    method: 'POST',
+    body: sent,
+    headers: { ...headers, connection: 'close' },
+  });
+  return [answer.status, await answer.text()];
+}
+
+test('a message in JSON, with both kinds of names, numbers as texts, and nothing that has its default value', async () => {
+  const put = { key: text('a'), value: text('\0ü'), lease: '-9223372036854775808', ignoreLease: true, prev_kv: true };
+  const [status, body] = await post('/v3/kv/put', put, { Authorization: 'secret' });
+  assert.equal(status, 200);
+  assert.deepEqual(JSON.parse(body), { prev_kv: { key: put.key, value: put.value, lease: put.lease, version: '7' } });
+  // `<` would end a script in a page that shows the answer.
+  assert.deepEqual(await post('/v3/lease/grant', { TTL: 5 }), [200, '{"TTL":"5","error":"\\u003c/script\\u003e"}']);
+});
+
+test('wrong input is answered with what is wrong', async () => {
+  const wrong: readonly (readonly [unknown, RegExp])[] = [
+    [{ key: '' }, /key is not provided/],
+    [{ key: 5 }, /key: 5 is not a base64 string/],
+    [{ key: 'YQ' }, /illegal base64 data at input byte 0/],
+    [{ key: text('a'), lease: '1.5' }, /lease: \\"1.5\\" is not a whole number/],
+    [{ key: text('a'), lease: '9223372036854775808' }, /is not a whole number from -9223372036854775808/],
+    [{ key: text('a'), prev_kv: 'yes' }, /prev_kv: \\"yes\\" is not true or false/],
+    ['[1]', /is not an object/],
+    ['{"key":', /unexpected EOF/],
+    ['{key}', /JSON/],
+  ];
+  for (const [body, problem] of wrong) {
+    const [status, answer] = await post('/v3/kv/put', body);
+    assert.equal(status, 400, answer);
+    assert.match(answer, problem);
+  }
+  assert.equal((await post('/v3/kv/nothing', {}))[0], 404);
+  assert.deepEqual(await post('/v3/kv/range', {}), [
+    ...[501, '{"error":"unknown method Range","message":"unknown method Range","code":12}'],
+  ]);
+  assert.equal((await fetch(`${url}/v3/kv/put`)).status, 405);
+  assert.equal(await (await fetch(`${url}/health?x=1`)).text(), 'well\n');
+});
+
+test('a request that is too large is refused before all of it has come', async () => {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1');
+  socket.write(`POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999\r\n\r\n`);
+  socket.write(Buffer.alloc(3_200_000, ' '));
+  const [answer] = (await once(socket, 'data')) as [Buffer];
+  assert.match(answer.toString(), /400 Bad Request[\s\S]*request is too large/);
+  socket.destroy();
+});
+
+test('a page of a browser cannot write', async () => {
+  const put = { key: text('a'), value: text('b') };
+  for (const origin of ['http://example.com', 'null', url]) {
+    const [status, answer] = await post('/v3/kv/put', put, { Origin: origin, 'Content-Type': 'text/plain' });
+    assert.equal(status, 403);
+    assert.match(answer, /browser pages/);
+  }
+});
+
+test('a stream answers in lines, and an error is the last one', async () => {
+  const [status, body] = await post('/v3/lease/keepalive', '{"ID":1}\n{"ID":2}\n{"ID":13}\n{"ID":3}');
+  assert.equal(status, 200);
+  assert.deepEqual(
+    body
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as unknown),
+    [
+      { result: { ID: '1', TTL: '5' } },
+      { result: { ID: '2', TTL: '5' } },
+      {
+        error: { grpc_code: 14, http_code: 503, message: 'etcdserver: no leader', http_status: 'Service Unavailable' },
+      },
+    ],
+  );
+});

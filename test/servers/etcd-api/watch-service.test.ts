@@ -1,0 +1,292 @@
+/** etcd's service Watch, message by message. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
+import type { WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages.ts';
+import type { NodeHandle } from '../../../src/api/node-handle.ts';
+import type { NodeId, Term } from '../../../src/model/ids.ts';
+import type { NodeEvent } from '../../../src/model/node-event.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../../src/servers/etcd-api/codec/message-codec.ts';
+import { MessageWriter } from '../../../src/servers/etcd-api/codec/message-writer.ts';
+import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
+import { watchService } from '../../../src/servers/etcd-api/watch-service.ts';
+import { LeaderPresence } from '../../../src/servers/etcd-api/watch-leader.ts';
+import { FAKE_LOGINS } from './fake-logins.ts';
+import { FakeCall } from './fake-call.ts';
+import { MemoryStore } from './memory-store.ts';
+
+const HANDLE = { view: () => ({ leader: 'a' }), subscribe: () => () => undefined } as unknown as NodeHandle;
+const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
+
+class Client extends FakeCall {
+  readonly store: MemoryStore;
+  /** The client takes no more bytes for now. */
+  isFull = false;
+
+  constructor(store: MemoryStore = new MemoryStore()) {
+    super();
+    this.store = store;
+    const header = new ReplyHeader({ id: 'a' as NodeId, clusterId: undefined, term: 4 as Term });
+    const context = { handle: HANDLE, store, header, writer: new MessageWriter(), logins: FAKE_LOGINS };
+    const method = watchService(context)['/etcdserverpb.Watch/Watch'];
+    assert(method?.kind === 'stream');
+    method.open(this);
+  }
+
+  override send(message: Uint8Array, front?: Uint8Array): boolean {
+    super.send(message, front);
+    return !this.isFull;
+  }
+
+  ask(request: Given<WatchRequest>): this {
+    this.onMessage?.(encodeMessage('etcdserverpb.WatchRequest', request));
+    return this;
+  }
+
+  watch(key: string, options: Given<WatchRequest['createRequest']> = {}): this {
+    return this.ask({ createRequest: { key: utf8(key), ...options } });
+  }
+
+  /** What came since the last call. */
+  async replies(): Promise<WatchResponse[]> {
+    await this.store.settle();
+    return this.sent.splice(0).map((bytes) => decodeMessage('etcdserverpb.WatchResponse', bytes));
+  }
+
+  /** The same in a few words. */
+  async heard(): Promise<string[]> {
+    return (await this.replies()).map(inWords);
+  }
+}
+
+function inWords(reply: WatchResponse): string {
+  const { watchId, created, canceled, compactRevision, cancelReason, fragment, header, events } = reply;
+  const what = events.map(
+    ({ type, kv }) => `${type === 'PUT' ? '+' : '-'}${fromUtf8(kv?.key ?? utf8('?'))}${kv?.modRevision}`,
+  );
+  const marks = [
+    created && 'created',
+    canceled && 'canceled',
+    compactRevision > 0 && `from ${compactRevision}`,
+    fragment && 'more',
+  ];
+  return [`${watchId}@${header?.revision}`, ...marks.filter((mark) => mark !== false), cancelReason, ...what]
+    .filter((part) => part !== '')
+    .join(' ');
+}
+
+describe('a stream of watches', () => {
+  it('is answered in the order of its requests, also where one has to wait', async () => {
+    const client = new Client();
+    client.store.hasLeader = false;
+    client
+      .watch('a')
+      .watch('b', { startRevision: 1 })
+      .ask({ cancelRequest: { watchId: 0 } })
+      .watch('c', { watchId: 7 });
+    assert.deepEqual(await client.heard(), []);
+    client.store.hasLeader = true;
+    client.store.put('x');
+    assert.deepEqual(await client.heard(), ['0@2 created', '1@2 created', '0@2 canceled', '7@2 created']);
+  });
+
+  it('numbers watches from 0, but for those that the client numbers, and refuses what cannot be watched', async () => {
+    const client = new Client();
+    client.watch('a', { watchId: 1 }).watch('a').watch('a').watch('a', { watchId: 2 });
+    client
+      .watch('b', { rangeEnd: utf8('a') })
+      .watch('b', { rangeEnd: utf8('b') })
+      .watch('', { rangeEnd: Uint8Array.of(0) });
+    assert.deepEqual(await client.heard(), [
+      '1@1 created',
+      '0@1 created',
+      '2@1 created',
+      '-1@1 created canceled mvcc: duplicate watch ID provided on the WatchStream',
+      '-1@1 created canceled mvcc: watcher range is empty',
+      '-1@1 created canceled mvcc: watcher range is empty',
+      '3@1 created',
+    ]);
+    client.store.put('b');
+    assert.deepEqual(await client.heard(), ['3@2 +b2']);
+  });
+
+  it('begins where it is told to: next, in the past, in the future, and says when that is compacted', async () => {
+    const client = new Client();
+    for (const key of ['a', 'b', 'a', 'b']) client.store.put(key);
+    client.store.compact(3);
+    client.watch('a', { startRevision: 3 }).watch('a').watch('a', { startRevision: 7 });
+    client.watch('a', { startRevision: 2 }).watch('a', { startRevision: -1 });
+    assert.deepEqual(await client.heard(), [
+      '0@5 created',
+      '1@5 created',
+      '2@5 created',
+      '3@5 created',
+      '4@5 created',
+      '0@5 +a4',
+      `3@5 canceled from 3 ${COMPACTED}`,
+      `4@5 canceled from 3 ${COMPACTED}`,
+    ]);
+    for (const key of ['a', 'a']) client.store.put(key);
+    assert.deepEqual(await client.heard(), ['0@6 +a6', '1@6 +a6', '0@7 +a7', '1@7 +a7', '2@7 +a7']);
+  });
+
+  it('tells with its events a revision behind which a client that is cut off misses nothing', async () => {
+    const store = new MemoryStore();
+    const value = 'x'.repeat(400_000);
+    for (let i = 0; i < 8; i++) store.put('a', value);
+    const client = new Client(store).watch('a', { startRevision: 2 });
+    const [created, ...replies] = await client.replies();
+    assert.equal(created?.header?.revision, 9);
+    assert(replies.length > 2);
+    for (const [at, { events, header }] of replies.entries()) {
+      const next = replies[at + 1]?.events[0]?.kv?.modRevision ?? 10;
+      assert.equal(header?.revision, next - 1);
+      assert.equal(events.at(-1)?.kv?.modRevision, next - 1);
+    }
+  });
+
+  it('has a revision in one reply, and in fragments where the client asked for them', async () => {
+    const client = new Client().watch('a', { rangeEnd: utf8('b') }).watch('a', { rangeEnd: utf8('b'), fragment: true });
+    await client.replies();
+    const put = (key: string) =>
+      ({ kind: 'put', key: utf8(key), value: new Uint8Array(900_000), prevKv: false }) as const;
+    client.store.write({ kind: 'txn', compares: [], success: ['a1', 'a2', 'a3', 'a4', 'a5'].map(put), failure: [] });
+    assert.deepEqual(await client.heard(), [
+      '0@2 +a12 +a22 +a32 +a42 +a52',
+      '1@2 more +a12 +a22',
+      '1@2 more +a32 +a42',
+      '1@2 +a52',
+    ]);
+  });
+
+  it('tells the value before, unless it is compacted, and leaves out what the client filters', async () => {
+    const client = new Client();
+    client.store.put('a', '1');
+    client.store.put('a', '2');
+    client.store.compact(3);
+    client
+      .watch('a', { prevKv: true, startRevision: 3 })
+      .watch('a', { filters: ['NOPUT'] })
+      .watch('a', { filters: ['NODELETE'] });
+    await client.store.settle();
+    client.store.put('a', '3');
+    client.store.delete('a');
+    const replies = await client.replies();
+    const before = replies.flatMap(({ watchId, events }) =>
+      watchId === 0 ? events.map(({ prevKv }) => prevKv && fromUtf8(prevKv.value)) : [],
+    );
+    assert.deepEqual(before, [undefined, '2', '3']);
+    const filtered = replies.filter(({ watchId, created }) => watchId > 0 && !created).map(inWords);
+    assert.deepEqual(filtered, ['2@4 +a4', '1@5 -a5']);
+  });
+
+  it('answers how far all its watches are once they are there, and only then', async (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    const client = new Client();
+    for (let i = 0; i < 1_000; i++) client.store.put(`a${i % 10}`);
+    client.ask({ progressRequest: {} }).watch('a5', { startRevision: 2 }).ask({ progressRequest: {} });
+    const first = await client.heard();
+    assert.deepEqual([first[0], first[1]], ['-1@1001', '0@1001 created']);
+    assert(first.slice(2).every((reply) => reply.startsWith('0@')));
+    t.mock.timers.tick(20);
+    assert.deepEqual(await client.heard(), ['-1@1001']);
+  });
+
+  it('tells quiet watches that want it how far they are', async (t) => {
+    t.mock.timers.enable({ apis: ['setInterval'] });
+    const client = new Client().watch('a', { progressNotify: true }).watch('a');
+    assert.deepEqual(await client.heard(), ['0@1 created', '1@1 created']);
+    client.store.put('b');
+    await client.store.settle();
+    t.mock.timers.tick(660_000);
+    assert.deepEqual(await client.heard(), ['0@2']);
+    client.store.put('a');
+    assert.deepEqual(await client.heard(), ['0@3 +a3', '1@3 +a3']);
+    t.mock.timers.tick(660_000);
+    assert.deepEqual(await client.heard(), []);
+    t.mock.timers.tick(660_000);
+    assert.deepEqual(await client.heard(), ['0@3']);
+  });
+
+  it('says nothing of how far it is before it has come to the start of a watch', async (t) => {
+    t.mock.timers.enable({ apis: ['setInterval', 'setTimeout'] });
+    const client = new Client().watch('a', { startRevision: 4, progressNotify: true }).ask({ progressRequest: {} });
+    assert.deepEqual(await client.heard(), ['0@1 created']);
+    client.store.put('b');
+    await client.store.settle();
+    t.mock.timers.tick(660_000);
+    assert.deepEqual(await client.heard(), []);
+    client.store.put('b');
+    await client.store.settle();
+    t.mock.timers.tick(660_000);
+    assert.deepEqual(await client.heard(), ['-1@3', '0@3']);
+  });
+
+  it('holds back what a client does not read, and loses nothing of it', async () => {
+    const client = new Client().watch('a').watch('a');
+    await client.replies();
+    client.isFull = true;
+    const value = 'x'.repeat(100_000);
+    for (let i = 0; i < 40; i++) {
+      client.store.put('a', value);
+      await client.store.settle();
+    }
+    const held = await client.replies();
+    assert(held.length < 12, `${held.length} replies wait`);
+    client.isFull = false;
+    client.onWritable?.();
+    const rest = await client.replies();
+    for (const id of [0, 1]) {
+      const seen = [...held, ...rest].flatMap(({ watchId, events }) => (watchId === id ? events : []));
+      assert.deepEqual(
+        seen.map(({ kv }) => kv?.modRevision),
+        Array.from({ length: 40 }, (_, i) => i + 2),
+      );
+    }
+  });
+
+  it('ends with UNAVAILABLE when the node stops, so that clients go on elsewhere, and leaves nothing behind', async () => {
+    const client = new Client().watch('a').watch('b');
+    await client.replies();
+    client.store.stop('the node has stopped');
+    const message = 'etcdserver: server stopped: the node has stopped';
+    assert.deepEqual(await client.status, { code: 14, message });
+    const other = new Client().watch('a');
+    await other.replies();
+    assert.equal(other.store.watchCount, 1);
+    other.onCancel?.();
+    assert.equal(other.store.watchCount, 0);
+    const broken = new Client();
+    broken.onMessage?.(Uint8Array.of(8));
+    assert.equal((await broken.status).code, 13);
+  });
+});
+
+it('a call that wants a leader ends when there has been none for a while', (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  let tell: (event: NodeEvent) => void = () => undefined;
+  let listeners = 0;
+  const handle = {
+    view: () => ({ leader: 'a' }),
+    subscribe: (listener: typeof tell) => {
+      tell = listener;
+      listeners += 1;
+      return () => (listeners -= 1);
+    },
+  } as unknown as NodeHandle;
+  const leaders = new LeaderPresence(handle);
+  const ended: string[] = [];
+  const leave = leaders.watch(() => ended.push('left'));
+  const release = leaders.watch(() => ended.push('stayed'));
+  const event = { leader: 'a' as NodeId, term: 1 as Term };
+  tell({ kind: 'leaderLost', ...event });
+  tell({ kind: 'leaderChanged', ...event });
+  t.mock.timers.tick(3_000);
+  assert.deepEqual(ended, []);
+  leave();
+  tell({ kind: 'leaderLost', ...event });
+  t.mock.timers.tick(3_000);
+  assert.deepEqual(ended, ['stayed']);
+  release();
+  assert.equal(listeners, 0);
+});
