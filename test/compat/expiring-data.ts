@@ -8,7 +8,8 @@ import { readCredential } from '../../src/client.ts';
 import type { Build } from './build.ts';
 import { EtcdGateway } from './etcd-gateway.ts';
 import { Findings } from './findings.ts';
-import { freePort, NodeRun, type RunResult, run, scratchFolder, until } from './program-runs.ts';
+import { NodeRun, type RunResult, run, scratchFolder, until } from './program-runs.ts';
+import { freePort } from '../support/ports.ts';
 
 export type Security = 'plain' | 'secured';
 

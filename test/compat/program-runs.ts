@@ -1,13 +1,12 @@
 /** Programs of a build as processes of their own: run to their end, or nodes that stay, on ports of loopback that remain theirs when they start again. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { createSocket } from 'node:dgram';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { freePort } from '../support/ports.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import type { Build } from './build.ts';
 
@@ -87,36 +86,6 @@ export function run(
       running.delete(child);
       resolve({ code: code ?? signal, ...printed });
     });
-  });
-}
-
-/** Below the ports that the system gives to sockets that ask for any; processes that run side by side begin at different ones. */
-const PORTS = { from: 20_000, count: 10_000 };
-let nextPort = (process.pid * 101) % PORTS.count;
-
-/** A port that is free for TCP and UDP on loopback. */
-export async function freePort(): Promise<number> {
-  for (let tries = 0; tries < PORTS.count; tries += 1) {
-    const port = PORTS.from + nextPort;
-    nextPort = (nextPort + 1) % PORTS.count;
-    if ((await isFreeForTcp(port)) && (await isFreeForUdp(port))) return port;
-  }
-  throw new Error('no free port');
-}
-
-function isFreeForTcp(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
-}
-
-function isFreeForUdp(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = createSocket('udp4');
-    socket.once('error', () => resolve(false));
-    socket.bind(port, '127.0.0.1', () => socket.close(() => resolve(true)));
   });
 }
 
@@ -206,8 +175,7 @@ export class NodeRun {
   async ready(timeoutMs: number = PATIENCE_MS): Promise<void> {
     const isReady = async (): Promise<boolean> => {
       if (this.exitCode !== undefined) {
-        const last = this.log.trim().split('\n').slice(-3).join(' | ');
-        throw new Error(`${this.name} ended with ${this.exitCode}: ${last}`);
+        throw new Error(`${this.name} exited with ${this.exitCode}:\n${this.log.slice(-4_000)}`);
       }
       const get = this.isSecured ? httpsGet : httpGet;
       const options = { host: '127.0.0.1', port: this.ports.http, path: '/readyz', rejectUnauthorized: false };

@@ -17,7 +17,8 @@ import type { NodeStatusJson } from './data-sets.ts';
 import { EtcdGateway } from './etcd-gateway.ts';
 import type { Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
-import { freePort, NodeRun, scratchFolder, until } from './program-runs.ts';
+import { NodeRun, scratchFolder, until } from './program-runs.ts';
+import { freePort } from '../support/ports.ts';
 import type { Release } from './released-build.ts';
 import { checkReplicasAgree } from './replica-agreement.ts';
 

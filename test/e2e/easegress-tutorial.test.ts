@@ -13,7 +13,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connectManagement } from '../../src/client.ts';
-import { freePort } from '../peers/peer.ts';
+import { freePort } from '../support/ports.ts';
 import { FUNKCTL, MAIN } from './node-process.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { freePort } from '../peers/peer.ts';
+import { freePort } from '../support/ports.ts';
 import {
   distribution,
   freshClusterName,

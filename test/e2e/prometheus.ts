@@ -5,7 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { freePort, PeerProcess, peerOrSkip, until } from '../peers/peer.ts';
+import { PeerProcess, peerOrSkip, until } from '../peers/peer.ts';
+import { freePort } from '../support/ports.ts';
 import type { NodeProcess } from './node-process.ts';
 
 const PATIENCE_MS = 45_000;

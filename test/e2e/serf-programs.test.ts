@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { skipWithout, until } from '../peers/peer.ts';
+import { skipWithout, until, withQueryRetries } from '../peers/peer.ts';
 import { type AgentMember, SerfAgent } from '../peers/serf-agent.ts';
 import { freshClusterName, isOfStrangers, type NodeProcess, Scratch, settled } from './node-process.ts';
 
@@ -149,12 +149,14 @@ describe('real programs of Serf and ours', { skip: skipWithout('serf'), concurre
     for (const id of ['n1', 'n2', 'n3']) company.startNode(id, join);
     await settled(company.voters, { voters: 3 });
     await company.allSee('n1:alive n2:alive n3:alive s1:alive s2:alive');
-    const reached = await first.cli('reachability');
+    const reached = await withQueryRetries(() => first.cli('reachability'));
     assert.match(reached, /Successfully contacted all live nodes/);
-    const { Acks } = JSON.parse(await first.cli('query', '-format=json', '-timeout=2s', 'anybody')) as {
-      readonly Acks: readonly string[];
-    };
-    assert.deepEqual([...Acks].sort(), ['n1', 'n2', 'n3', 's1', 's2']);
+    await withQueryRetries(async () => {
+      const { Acks } = JSON.parse(await first.cli('query', '-format=json', '-timeout=2s', 'anybody')) as {
+        readonly Acks: readonly string[];
+      };
+      assert.deepEqual([...Acks].sort(), ['n1', 'n2', 'n3', 's1', 's2']);
+    });
     // The agent that the nodes joined through dies: they know the others by gossip.
     await first.kill();
     company.agents.delete('s1');

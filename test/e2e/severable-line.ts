@@ -1,6 +1,6 @@
 /** A way to a port that can be cut: connections stay open, new ones are accepted, and nothing comes through. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { freePort } from '../peers/peer.ts';
+import { freePort } from '../support/ports.ts';
 
 export class SeverableLine implements AsyncDisposable {
   readonly port: number;

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { npmOnline } from '../tools/network-isolation.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 /** Creates the project in the directory `project`. `FUNKNODE_TARBALL` names a tarball to install instead of this checkout's. */
@@ -18,5 +19,10 @@ function pack(destination: string): string {
 }
 
 function npm(cwd: string, args: readonly string[]): string {
-  return execFileSync('npm', [...args, '--loglevel=error'], { cwd, encoding: 'utf8', stdio: 'pipe', timeout: 900_000 });
+  return execFileSync(...npmOnline([...args, '--loglevel=error']), {
+    cwd,
+    encoding: 'utf8',
+    stdio: 'pipe',
+    timeout: 900_000,
+  });
 }

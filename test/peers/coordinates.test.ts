@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { freePort, runProgram, skipWithout, until } from './peer.ts';
+import { runProgram, skipWithout, until } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 /** On one machine; a coordinate that has seen nothing estimates 0.02 ms, an unsettled one some milliseconds, and a busy machine adds its own delays. */

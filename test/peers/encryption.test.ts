@@ -8,7 +8,8 @@ import { FunkNode, type NodeOptions } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { freePort, pause, skipWithout, until } from './peer.ts';
+import { pause, skipWithout, until } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 const QUIET_MS = budget({ full: 3_000, long: 300_000 });

@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
-import { freePort, pause, PeerProcess, runProgram, skipWithout, until } from './peer.ts';
+import { pause, PeerProcess, runProgram, skipWithout, until, withQueryRetries } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { FUNKNODE } from './funknode-program.ts';
 
 const KEYS = ['HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=', 'vbitCcJNwNP4aEWHgofjMg=='] as const;
@@ -187,16 +188,20 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
     await Promise.all([...mixed.peers.values()].map((peer) => hears(peer, event)));
   }
   for (const from of ['f3', 's3']) {
-    const answer = await mixed
-      .peer(from)
-      .cli('query', '-format=json', '-timeout=4s', '-tag', 'role=^(web|db)$', 'uptime');
-    const { Acks } = JSON.parse(answer) as { readonly Acks: readonly string[] };
-    assert.deepEqual(
-      [...Acks].sort(),
-      NAMES.filter((name) => name !== 'f1' && name !== 's1').sort(),
-      `asked by ${from}`,
+    await withQueryRetries(async () => {
+      const answer = await mixed
+        .peer(from)
+        .cli('query', '-format=json', '-timeout=4s', '-tag', 'role=^(web|db)$', 'uptime');
+      const { Acks } = JSON.parse(answer) as { readonly Acks: readonly string[] };
+      assert.deepEqual(
+        [...Acks].sort(),
+        NAMES.filter((name) => name !== 'f1' && name !== 's1').sort(),
+        `asked by ${from}`,
+      );
+    });
+    await withQueryRetries(async () =>
+      assert.match(await mixed.peer(from).cli('reachability'), /Successfully contacted all live nodes/),
     );
-    assert.match(await mixed.peer(from).cli('reachability'), /Successfully contacted all live nodes/);
   }
   // A coordinate comes with the first probe of its member: within a round of all, which a busy machine draws out.
   for (const asked of ['f4', 's4'])
@@ -210,11 +215,11 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
     );
 
   if (isEncrypted) {
-    await mixed.peer('s2').cli('keys', `-install=${KEYS[1]}`);
-    await mixed.peer('f2').cli('keys', `-use=${KEYS[1]}`);
-    await mixed.peer('s3').cli('keys', `-remove=${KEYS[0]}`);
+    await withQueryRetries(() => mixed.peer('s2').cli('keys', `-install=${KEYS[1]}`));
+    await withQueryRetries(() => mixed.peer('f2').cli('keys', `-use=${KEYS[1]}`));
+    await withQueryRetries(() => mixed.peer('s3').cli('keys', `-remove=${KEYS[0]}`));
     for (const from of ['f3', 's3']) {
-      const list = await mixed.peer(from).cli('keys', '-list');
+      const list = await withQueryRetries(() => mixed.peer(from).cli('keys', '-list'));
       assert.match(list, /\[10\/10\]/, from);
       assert.ok(list.includes(KEYS[1]) && !list.includes(KEYS[0]), list);
     }

@@ -3,10 +3,7 @@
  * FUNKNODE_PEERS=required they fail instead.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { createSocket } from 'node:dgram';
-import { randomInt } from 'node:crypto';
 import { accessSync, constants } from 'node:fs';
-import { createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
@@ -94,29 +91,6 @@ export class PeerProcess {
   }
 }
 
-/** Below the ports that the kernel hands out by itself: none of them is taken between now and the use of it. */
-const FREE_PORTS = { from: 18_000, below: 32_000 };
-
-/** A port that is free for both UDP and TCP at this moment. */
-export async function freePort(host = '127.0.0.1'): Promise<number> {
-  for (;;) {
-    const port = randomInt(FREE_PORTS.from, FREE_PORTS.below);
-    const socket = createSocket('udp4');
-    const server = createServer();
-    const isFree = await Promise.all([
-      new Promise<boolean>((resolve) => {
-        server.once('error', () => resolve(false)).listen(port, host, () => resolve(true));
-      }),
-      new Promise<boolean>((resolve) => {
-        socket.once('error', () => resolve(false)).bind(port, host, () => resolve(true));
-      }),
-    ]);
-    socket.close();
-    server.close();
-    if (isFree.every(Boolean)) return port;
-  }
-}
-
 /** Pause between two questions, which grows: for many of them a process is started each time. */
 const PAUSE_MS = { first: 100, growth: 1.3, most: 1_000 };
 
@@ -147,4 +121,13 @@ function isExecutable(path: string): boolean {
     // Not there, or not ours to run: both mean that it cannot be a peer.
     return false;
   }
+}
+
+/**
+ * Runs a check that depends on a Serf query reaching every member, up to three times. A query spreads only by gossip,
+ * which occasionally misses a member in a cluster of five or more. Key operations are idempotent queries.
+ */
+export async function withQueryRetries<T>(check: () => Promise<T>): Promise<T> {
+  const retry = (): Promise<T> => check();
+  return await check().catch(retry).catch(retry);
 }

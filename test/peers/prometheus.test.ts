@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -12,6 +11,7 @@ import { createHttpServer, type HttpServer } from '../../src/servers/metrics/htt
 import type { NodeMetrics } from '../../src/servers/metrics/node-metrics.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { countingStats, LineLogger, sampleMetrics } from '../servers/metrics/sample-node.ts';
+import { freePort } from '../support/ports.ts';
 import { peerOrSkip } from './peer.ts';
 import { failTest } from '../fake-failures.ts';
 
@@ -70,15 +70,6 @@ async function threeNodes(): Promise<Trio> {
     await Promise.all(servers.map((server) => server.close()));
   };
   return { servers, fail, close };
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
 }
 
 async function ask<Data>(base: string, path: string): Promise<Data | undefined> {

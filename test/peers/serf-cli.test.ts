@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { freePort, pause, skipWithout, until } from './peer.ts';
+import { pause, skipWithout, until } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 import {
   type CliResult,

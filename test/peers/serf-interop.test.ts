@@ -3,7 +3,8 @@ import { after, before, describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
 import { budget } from '../budget.ts';
 import { SerfOnSockets } from './serf-on-sockets.ts';
-import { freePort, pause, PeerProcess, skipWithout, until } from './peer.ts';
+import { pause, PeerProcess, skipWithout, until } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 const QUIET_MS = budget({ full: 8_000, long: 600_000 });

@@ -5,7 +5,8 @@ import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { freshClusterName } from '../e2e/node-process.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { freePort, runProgram, skipWithout, until } from './peer.ts';
+import { runProgram, skipWithout, until } from './peer.ts';
+import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 const KEY = 'cg8StVXbQJ0gPvMd9o7yrg==';

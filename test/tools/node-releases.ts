@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { npmOnline } from './network-isolation.ts';
 
 /** Returns the path of the binary, in a directory that holds nothing else. `version` is exact, such as `20.9.0`. */
 export function nodeBinary(version: string, arch: string = process.arch): string {
@@ -16,7 +17,7 @@ export function nodeBinary(version: string, arch: string = process.arch): string
     const name = `node-linux-${arch}`;
     // `--force` permits a package for another architecture.
     const flags = ['--force', '--ignore-scripts', '--no-save', '--no-audit', '--no-fund', '--loglevel=error'];
-    execFileSync('npm', ['install', ...flags, '--prefix', draft, `${name}@${version}`], { stdio: 'pipe' });
+    execFileSync(...npmOnline(['install', ...flags, '--prefix', draft, `${name}@${version}`]), { stdio: 'pipe' });
     renameSync(join(draft, 'node_modules', name, 'bin', 'node'), binary);
   } finally {
     rmSync(draft, { recursive: true, force: true });

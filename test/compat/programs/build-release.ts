@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { npmOnline } from '../../tools/network-isolation.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
 const [commit = '', folder = ''] = process.argv.slice(2);
@@ -12,7 +13,7 @@ if (!existsSync(folder)) {
     const archive = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 28, stdio: 'pipe' });
     execFileSync('tar', ['-x', '-C', draft], { input: archive, stdio: 'pipe' });
     const here = { cwd: draft, stdio: 'pipe', timeout: 600_000 } as const;
-    execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'], here);
+    execFileSync(...npmOnline(['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']), here);
     const project = { extends: './tsconfig.json', include: ['src', 'cmd'] };
     writeFileSync(join(draft, 'tsconfig.programs.json'), JSON.stringify(project));
     execFileSync('npx', ['--no-install', 'tsc', '-p', 'tsconfig.programs.json'], here);

@@ -7,7 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Build } from '../build.ts';
 import { DATA, type NodeStatusJson, unpack } from '../data-sets.ts';
 import { EtcdGateway } from '../etcd-gateway.ts';
-import { freePort, NodeRun, run, until } from '../program-runs.ts';
+import { NodeRun, run, until } from '../program-runs.ts';
+import { freePort } from '../../support/ports.ts';
 import type { Surface } from './surface.ts';
 
 type Listing = Record<string, string>;
