@@ -9,12 +9,12 @@ import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
 import { serviceDefinition } from './service-definition.ts';
 
-export const MANAGEMENT_SERVICE = 'managepb.ClusterManagement';
-export const LEADER_SERVICE = 'clusterpb.ClusterLeaderService';
+const MANAGEMENT_SERVICE = 'managepb.ClusterManagement';
+const LEADER_SERVICE = 'clusterpb.ClusterLeaderService';
 export const NODE_SERVICE = 'funk.v1.Node';
 export const KV_SERVICE = 'funk.v1.Kv';
 export const SECURITY_SERVICE = 'funk.v1.Security';
-export const OPERATIONS_SERVICE = 'funk.v1.Operations';
+const OPERATIONS_SERVICE = 'funk.v1.Operations';
 
 export interface Protos {
   readonly management: ClusterManagementDefinition & ServiceDefinition;

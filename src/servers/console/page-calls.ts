@@ -4,39 +4,11 @@ import { TLSSocket } from 'node:tls';
 import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { Asker, AskManagement } from '../../api/local-calls.ts';
+import { findPolicy } from '../../api/management/methods.ts';
 import { callerOf } from '../../api/access/passed-caller.ts';
 import { isLoopbackAsker } from './asking-browser.ts';
 import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
-
-/** What one node says of itself, and of others: the page compares them. */
-const OF_ANY_NODE: readonly string[] = ['funk.v1.Node/GetStatus', 'funk.v1.Node/ListMembers'];
-
-/** True: it changes something. */
-const METHODS: Readonly<Record<string, boolean>> = {
-  'funk.v1.Node/PlanShards': false,
-  'funk.v1.Node/RoundTrip': false,
-  'funk.v1.Node/GetStatus': false,
-  'funk.v1.Node/ListMembers': false,
-  'funk.v1.Kv/Range': false,
-  'funk.v1.Security/ReadAudit': false,
-  'funk.v1.Security/ListTokens': false,
-  'funk.v1.Security/ListUsers': false,
-  'funk.v1.Node/Drain': true,
-  'funk.v1.Node/Undrain': true,
-  'funk.v1.Node/StepDown': true,
-  'funk.v1.Node/AddNode': true,
-  'funk.v1.Node/RemoveNode': true,
-  'funk.v1.Node/ForceLeave': true,
-  'funk.v1.Node/ConfigureShards': true,
-  'funk.v1.Node/TakeRestartPermit': true,
-  'funk.v1.Node/GiveRestartPermit': true,
-  'funk.v1.Operations/Pause': true,
-  'funk.v1.Operations/Resume': true,
-  'funk.v1.Security/RevokeTokens': true,
-  // Ends the hold of a lock: only if it is still the same.
-  'funk.v1.Kv/Txn': true,
-};
 
 const REQUEST_BYTES_MAX = 64 * 1024;
 /** No message of the management port is nested as deeply. */
@@ -88,12 +60,12 @@ export class PageCalls {
     const asked = await readCall(request);
     if (typeof asked === 'string') return problem(400, asked);
     const { method, node } = asked;
-    const isChange = Object.hasOwn(METHODS, method) ? METHODS[method] : undefined;
-    if (isChange === undefined) return problem(404, `${method} is not available through the console`);
-    if (node !== undefined && !OF_ANY_NODE.includes(method))
+    const policy = findPolicy(method);
+    if (policy?.console === undefined) return problem(404, `${method} is not available through the console`);
+    if (node !== undefined && policy.console !== 'any-node')
       return problem(400, `${method} can only be called on the node that serves this page`);
     if (this.#ask === undefined) return problem(503, "this node's management port is disabled");
-    if (isChange && !isLoopbackAsker(request)) {
+    if (policy.mutates && !isLoopbackAsker(request)) {
       const { rights } = await this.#standingOf(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }

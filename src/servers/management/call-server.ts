@@ -2,7 +2,7 @@
  * The server of the management port: clusterfunk's services, `funk.v1`, health and reflection by gRPC. It uses the node through its handle only; the
  * methods are in `handlers/`.
  */
-import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
+import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
 import { OPEN_ACCESS } from '../../api/access/access-control.ts';
 import { type CallCount, CallCounts } from './call-counts.ts';
@@ -12,26 +12,12 @@ import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
 import type { MapHistory } from './map-history.ts';
 import { checkingCalls } from './method-rights.ts';
-import {
-  KV_SERVICE,
-  LEADER_SERVICE,
-  loadProtos,
-  MANAGEMENT_SERVICE,
-  NODE_SERVICE,
-  OPERATIONS_SERVICE,
-  SECURITY_SERVICE,
-} from '../../api/management/protos.ts';
+import { METHODS } from '../../api/management/methods.ts';
+import { loadProtos } from '../../api/management/protos.ts';
 import { addReflection } from './reflection.ts';
 import { callerOf, type HandlerContext } from './rpc.ts';
 import type { ManagementServerOptions } from './server.ts';
-import {
-  clusterLeader,
-  clusterManagement,
-  kvService,
-  nodeService,
-  operationsService,
-  securityService,
-} from './services.ts';
+import { createHandlers, implementService } from './services.ts';
 import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
@@ -61,18 +47,13 @@ export class CallServer implements Disposable {
     const interceptors = [checkingCalls(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure)];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
     const host = containingHost(server, reportFailure);
-    this.local = new LocalMethods({ access, identity, forwarder, reportFailure, self: () => handle.view().id });
-    host.addService(protos.management, clusterManagement(context));
-    host.addService(protos.leader, clusterLeader(context));
-    host.addService(protos.node, this.local.add(protos.node, nodeService(context, this.#streams, options.watch)));
-    host.addService(protos.kv, this.local.add(protos.kv, kvService(context, this.#exchanges)));
-    host.addService(protos.security, this.local.add(protos.security, securityService(context)));
-    host.addService(protos.operations, this.local.add(protos.operations, operationsService(context)));
+    const handlers = createHandlers({ streams: this.#streams, exchanges: this.#exchanges, watchLimits: options.watch });
+    this.local = new LocalMethods(context, handlers);
+    const services: readonly ServiceDefinition[] = Object.values(protos);
+    for (const service of services) host.addService(service, implementService(context, service, handlers));
     addReflection(host, reportFailure);
     this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-    const named = [MANAGEMENT_SERVICE, LEADER_SERVICE, NODE_SERVICE, KV_SERVICE];
-    const services = [...named, SECURITY_SERVICE, OPERATIONS_SERVICE];
-    this.#endHealth = addHealth({ server: host, handle, services, streams: this.#streams });
+    this.#endHealth = addHealth({ server: host, handle, services: Object.keys(METHODS), streams: this.#streams });
     this.#server = server;
     this.#reportFailure = reportFailure;
     this.#forwarder = forwarder;

@@ -1,11 +1,9 @@
 /** Notes in the history of the node what operators have asked it to change, and how that ended. */
 import type { AccessControl } from '../../api/access/access-control.ts';
+import { findPolicy } from '../../api/management/methods.ts';
 import type { Caller } from '../../model/access.ts';
 import type { History } from '../../model/ports/history.ts';
-import { needOfMethod } from './method-rights.ts';
 
-/** Need the right `admin`, and change nothing. */
-const READS: readonly string[] = ['ListTokens', 'ListUsers', 'ReadAudit'];
 /** Fields of requests that name whom or what a command is about. None of them is a secret. */
 const NAMED = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
 
@@ -16,21 +14,25 @@ export function noteCommand(
   { request, caller }: { readonly request: unknown; readonly caller: Caller },
   problem: string | undefined,
 ): void {
+  if (history === undefined || !isCommand(method)) return;
   const name = method.slice(method.lastIndexOf('/') + 1);
-  const need = history === undefined ? undefined : needOfMethod(`/${method}`);
-  if (need?.kind !== 'manage' || need.right === 'read' || READS.includes(name)) return;
   const fields = request as Readonly<Record<string, unknown>>;
   const named = NAMED.map((field) => fields[field]).filter((value) => typeof value === 'string' && value !== '');
   if (named[0] === 'list') return;
   const node = fields['nodeId'];
   const text = [wordsOf(name), ...new Set(named)].join(' ');
-  history?.note({
+  history.note({
     kind: 'command',
     what: problem === undefined ? 'done' : 'failed',
     ...(typeof node === 'string' && node !== '' && { node }),
     text: problem === undefined ? text : `${text}: ${problem}`,
     by: callerName(access, caller),
   });
+}
+
+function isCommand(method: string): boolean {
+  const policy = findPolicy(method);
+  return policy?.mutates === true && (policy.permission === 'operate' || policy.permission === 'admin');
 }
 
 function callerName(access: AccessControl, caller: Caller): string {

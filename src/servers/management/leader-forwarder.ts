@@ -22,13 +22,14 @@ import {
   NodeUnreachableError,
 } from '../../api/management/errors.ts';
 import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline } from '../../api/management/grpc-options.ts';
+import { methodTimeoutMs } from '../../api/management/methods.ts';
 import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type CallTerms, callUnary } from '../../api/management/unary-call.ts';
 
 /** For the connection. */
 const CONNECT_BOUND_MS = 2_000;
-/** Shorter than CALL_BOUND_MS (rpc.ts), so that the caller gets the reason. */
+/** This is shorter than the default timeout of a method (`methods.ts`), so that the caller gets the reason. */
 const FORWARD_BOUND_MS = 8_000;
 /** The tag of clusterfunk's first versions. */
 const TAG_EP_MANAGEMENT_OLD = 'ep.management';
@@ -181,15 +182,16 @@ function closedTo({ endpoints }: NodeView, tags: ReadonlyMap<string, string> | u
   );
 }
 
-/** Calls `here` when `nodeId` is empty or names this node; else the node that it names answers, within `boundMs`. */
+/** Calls `here` if `nodeId` is empty or names this node. Otherwise, forwards the call with the method's timeout. */
 export async function atNode<Request extends { readonly nodeId: string }, Response>(
   context: HandlerContext,
   call: UnaryCall<Request>,
-  { method, boundMs }: { readonly method: CallableMethod<Request, Response>; readonly boundMs: number },
+  method: CallableMethod<Request, Response>,
   here: () => Promise<Response>,
 ): Promise<Response> {
   const { nodeId } = call.request;
   if (nodeId === '' || nodeId === context.handle.view().id) return await here();
+  const boundMs = methodTimeoutMs(method.path.slice(1));
   return await context.forwarder.forwardTo(call, { node: requireNodeId(nodeId), boundMs }, method, call.request);
 }
 

@@ -8,97 +8,26 @@ import {
 } from '@grpc/grpc-js';
 import { errorOfRefusal } from '../../api/access/access-errors.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
-import type { Caller, ManagementRight, Need, Refusal } from '../../model/access.ts';
-import {
-  KV_SERVICE,
-  LEADER_SERVICE,
-  MANAGEMENT_SERVICE,
-  NODE_SERVICE,
-  OPERATIONS_SERVICE,
-  SECURITY_SERVICE,
-} from '../../api/management/protos.ts';
+import type { Caller, Need, Refusal } from '../../model/access.ts';
+import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
-/** `known`: any user or node of the cluster. `anybody`: also who has shown nothing. */
-type Demand = 'anybody' | 'known' | ManagementRight;
-
-/** By service and method. A method that is not here is for `admin`. */
-const DEMANDS: Readonly<Record<string, Readonly<Record<string, Demand>>>> = {
-  [MANAGEMENT_SERVICE]: {
-    GetStatus: 'read',
-    ListNodes: 'read',
-    AddNode: 'admin',
-    RemoveNode: 'admin',
-    StepDown: 'operate',
-    ListShards: 'read',
-    FindEndpoint: 'read',
-    ListEndpoints: 'read',
-  },
-  [LEADER_SERVICE]: { ConfirmShardMap: 'operate' },
-  [NODE_SERVICE]: {
-    Owns: 'read',
-    GetStatus: 'read',
-    ListMembers: 'read',
-    ListEndpoints: 'read',
-    GetShardMap: 'read',
-    GetShardDistribution: 'read',
-    PlanShards: 'read',
-    ConfigureShards: 'operate',
-    AddNode: 'admin',
-    RemoveNode: 'admin',
-    StepDown: 'operate',
-    Drain: 'operate',
-    Undrain: 'operate',
-    TakeRestartPermit: 'operate',
-    GiveRestartPermit: 'operate',
-    Join: 'operate',
-    RoundTrip: 'read',
-    SendEvent: 'operate',
-    ForceLeave: 'operate',
-    ManageKeys: 'admin',
-    Watch: 'read',
-    Query: 'operate',
-    // With all keys and values.
-    Backup: 'admin',
-  },
-  // Each request is checked for its keys: see `guarded-kv.ts`.
-  [KV_SERVICE]: {
-    Range: 'known',
-    Put: 'known',
-    Delete: 'known',
-    Txn: 'known',
-    OpenSession: 'known',
-    CloseSession: 'known',
-    Exchange: 'known',
-  },
-  [SECURITY_SERVICE]: {
-    // Checks the token or certificate itself.
-    IssueCertificate: 'anybody',
-    WhoAmI: 'anybody',
-    CreateToken: 'admin',
-    ListTokens: 'admin',
-    RevokeTokens: 'admin',
-    ExchangeAuthority: 'admin',
-    ReadAudit: 'admin',
-    FinishSecuring: 'admin',
-    ListUsers: 'admin',
-    ChangeUser: 'admin',
-    ChangeRole: 'admin',
-  },
-  [OPERATIONS_SERVICE]: { ReadEvents: 'read', Reload: 'operate', Pause: 'operate', Resume: 'operate' },
+/** The standard gRPC services have no generated types, so they are not in the method table. */
+const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({
   // The state alone, as `/readyz` tells it.
   'grpc.health.v1.Health': { Check: 'anybody', Watch: 'anybody', List: 'anybody' },
   'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'known' },
   'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'known' },
-};
+});
 
 /** Undefined: anybody may call it. `path`: `/package.Service/Method`. */
 export function needOfMethod(path: string): Need | undefined {
-  const [, service = '', method = ''] = path.split('/');
-  const demand = DEMANDS[service]?.[method] ?? 'admin';
-  if (demand === 'anybody') return undefined;
-  return demand === 'known' ? { kind: 'known' } : { kind: 'manage', right: demand };
+  const method = path.slice(1);
+  // An unknown method requires the highest permission.
+  const permission = findPolicy(method)?.permission ?? STANDARD_METHODS.get(method) ?? 'admin';
+  if (permission === 'anybody') return undefined;
+  return permission === 'known' ? { kind: 'known' } : { kind: 'manage', right: permission };
 }
 
 /** For a stream: calls `end` when its caller loses the right to it. Returns the function that ends this. */

@@ -24,6 +24,8 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { CallCounts } from './call-counts.ts';
 import { noteCommand } from './command-notes.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
+import { methodTimeoutMs } from '../../api/management/methods.ts';
+import type { Asker } from '../../api/local-calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-rights.ts';
 import type { MapHistory } from './map-history.ts';
@@ -34,8 +36,6 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** Metadata key: how often the call was forwarded. */
 export const HOPS_KEY = 'funk-hops';
-/** Shorter than the 10 s timeout of the control tools, so that they get the reason. */
-export const CALL_BOUND_MS = 9_000;
 
 /** What has changed, what needs a restart, and what was refused. */
 export type Reload = () => Promise<Readonly<Record<'changed' | 'needsRestart' | 'refused', readonly string[]>>>;
@@ -78,8 +78,12 @@ export interface UnaryRpc<Request, Response> {
   /** `package.Service/Method`. */
   readonly method: string;
   readonly handler: UnaryHandler<Request, Response>;
-  readonly boundMs: number;
 }
+
+/** The response of a unary method, or the status with which it failed. */
+export type UnaryResult<Response> =
+  | { readonly failure?: undefined; readonly response: Response }
+  | { readonly failure: StatusObject };
 
 /** A gRPC method that answers with what the handler returns, or with the status of what it throws. */
 export function unary<Request, Response>(
@@ -89,43 +93,55 @@ export function unary<Request, Response>(
   return (grpcCall, callback) => {
     const aborter = new AbortController();
     const call = describe(grpcCall, context.identity, aborter.signal);
-    const bound = setTimeout(() => {
-      aborter.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
-    }, rpc.boundMs);
     const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller cancelled the request'));
     grpcCall.on('cancelled', onCancelled);
-    const end = (): void => {
-      clearTimeout(bound);
-      grpcCall.off('cancelled', onCancelled);
-    };
-    // The caller is answered also when the handler does not heed the signal.
-    abortable<Response>(aborter.signal, (resolve, reject) => {
-      Promise.resolve()
-        .then(() => rpc.handler(context, call))
-        .then(resolve, reject);
-      return () => undefined;
-    })
-      .then(
-        (response) => {
-          end();
-          const code = errorCodeIn(response);
-          context.counts.add(rpc.method, code ?? 'OK');
-          noteCommand(context, rpc.method, call, code);
-          callback(null, response);
-        },
-        (error: unknown) => {
-          end();
-          context.counts.add(rpc.method, status[grpcStatus(error)] ?? 'UNKNOWN');
-          reportUnforeseen(context, rpc.method, error);
-          noteCommand(context, rpc.method, call, error instanceof Error ? error.message : String(error));
-          callback(statusResponse(error));
-        },
-      )
+    runUnary(context, rpc, call, aborter)
+      .then((result) => {
+        grpcCall.off('cancelled', onCancelled);
+        if (result.failure === undefined) callback(null, result.response);
+        else callback(result.failure);
+      })
       .catch((error: unknown) => {
         context.reportFailure(error, rpc.method);
         callback(INTERNAL_ERROR);
       });
   };
+}
+
+/**
+ * Runs a handler within the method's timeout, counts the call, and records it in the event history. The caller must
+ * already be authorized. `aborter` controls `call.signal`.
+ */
+export async function runUnary<Request, Response>(
+  context: HandlerContext,
+  { method, handler }: UnaryRpc<Request, Response>,
+  call: UnaryCall<Request>,
+  aborter: AbortController,
+): Promise<UnaryResult<Response>> {
+  const timeout = setTimeout(() => {
+    aborter.abort(new OutcomeUnknownError('the call took too long; the request may still take effect'));
+  }, methodTimeoutMs(method));
+  let response: Response;
+  try {
+    // The caller is answered also when the handler does not heed the signal.
+    response = await abortable<Response>(aborter.signal, (resolve, reject) => {
+      Promise.resolve()
+        .then(() => handler(context, call))
+        .then(resolve, reject);
+      return () => undefined;
+    });
+  } catch (error) {
+    context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
+    reportUnforeseen(context, method, error);
+    noteCommand(context, method, call, error instanceof Error ? error.message : String(error));
+    return { failure: statusResponse(error) };
+  } finally {
+    clearTimeout(timeout);
+  }
+  const code = errorCodeIn(response);
+  context.counts.add(method, code ?? 'OK');
+  noteCommand(context, method, call, code);
+  return { response };
 }
 
 /** Writes the answers of a call. The signal is aborted when the caller hangs up or the server stops. */
@@ -209,13 +225,19 @@ export function callerOf(
   identity: TlsIdentity | undefined,
 ): Caller {
   const certificate = identity && call.getAuthContext().sslPeerCertificate;
+  const sent = (name: string): string | undefined => metadata.get(name)[0]?.toString();
+  return identifyCaller({ address: call.getPeer(), certificate, sent }, identity);
+}
+
+/** Identifies a caller by its connection and its headers or metadata. `identity` is this node's TLS identity. */
+export function identifyCaller({ address, certificate, sent }: Asker, identity: TlsIdentity | undefined): Caller {
   const peer = {
-    address: peerText(call.getPeer()),
+    address: peerText(address),
     ...(certificate === undefined || identity === undefined
       ? { identity: undefined }
       : provenBy(certificate, identity)),
   };
-  return callerFrom(peer, (name) => metadata.get(name)[0]?.toString());
+  return callerFrom(peer, sent);
 }
 
 function describe<Request, Response>(

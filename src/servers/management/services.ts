@@ -1,5 +1,13 @@
 /** The handlers of each service's methods. */
-import type { UntypedServiceImplementation } from '@grpc/grpc-js';
+import type {
+  handleBidiStreamingCall,
+  handleServerStreamingCall,
+  ServiceDefinition,
+  UntypedServiceImplementation,
+} from '@grpc/grpc-js';
+import type { MethodDefinition } from '@grpc/proto-loader';
+import { indexByMethod, type Services } from '../../api/management/methods.ts';
+import { assert } from '../../base/assert.ts';
 import { confirmShardMap } from './handlers/clusterfunk/confirm-shard-map.ts';
 import { findEndpoint } from './handlers/clusterfunk/find-endpoint.ts';
 import { getStatus } from './handlers/clusterfunk/get-status.ts';
@@ -10,7 +18,7 @@ import { stepDown } from './handlers/clusterfunk/step-down.ts';
 import { changeManagepbMembers, changeMembers } from './handlers/membership.ts';
 import { backup } from './handlers/node/backup.ts';
 import { configureShards } from './handlers/node/configure-shards.ts';
-import { DRAIN_BOUND_MS, drain, undrain } from './handlers/node/drain.ts';
+import { drain, undrain } from './handlers/node/drain.ts';
 import { forceLeave } from './handlers/node/force-leave.ts';
 import { getShardDistribution } from './handlers/node/get-shard-distribution.ts';
 import { getShardMap } from './handlers/node/get-shard-map.ts';
@@ -18,7 +26,7 @@ import { getNodeStatus } from './handlers/node/get-status.ts';
 import { join } from './handlers/node/join.ts';
 import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
 import { listMembers } from './handlers/node/list-members.ts';
-import { MANAGE_KEYS_BOUND_MS, manageKeys } from './handlers/node/manage-keys.ts';
+import { manageKeys } from './handlers/node/manage-keys.ts';
 import { owns } from './handlers/node/owns.ts';
 import { planShards } from './handlers/node/plan-shards.ts';
 import { query } from './handlers/node/query.ts';
@@ -44,115 +52,122 @@ import { readAudit } from './handlers/security/read-audit.ts';
 import { changeRole, changeUser, listUsers } from './handlers/security/users.ts';
 import { whoAmI } from './handlers/security/who-am-i.ts';
 import type { StreamRegistry } from './stream-registry.ts';
-import {
-  KV_SERVICE,
-  LEADER_SERVICE,
-  MANAGEMENT_SERVICE,
-  NODE_SERVICE,
-  OPERATIONS_SERVICE,
-  SECURITY_SERVICE,
-} from '../../api/management/protos.ts';
-import { CALL_BOUND_MS, type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
+import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
-export function clusterManagement(context: HandlerContext): UntypedServiceImplementation {
-  const rpc = methodsOf(context, MANAGEMENT_SERVICE);
-  return {
-    ...rpc('GetStatus', getStatus),
-    ...rpc('ListNodes', listNodes),
-    ...rpc('AddNode', changeManagepbMembers('AddNode')),
-    ...rpc('RemoveNode', changeManagepbMembers('RemoveNode')),
-    ...rpc('StepDown', stepDown),
-    ...rpc('ListShards', listShards),
-    ...rpc('FindEndpoint', findEndpoint),
-    ...rpc('ListEndpoints', listEndpoints),
+/** A streaming method. `create` returns its grpc-js handler; `method` is `package.Service/Method`. */
+interface StreamMethod<Request, Response> {
+  readonly create: (
+    context: HandlerContext,
+    method: string,
+  ) => handleServerStreamingCall<Request, Response> | handleBidiStreamingCall<Request, Response>;
+}
+
+type Handler<Definition> =
+  Definition extends MethodDefinition<infer _SentRequest, infer Response, infer Request, infer _ReadResponse>
+    ? UnaryHandler<Request, Response> | StreamMethod<Request, Response>
+    : never;
+
+/** A missing handler does not compile, and neither does one whose request or response type does not fit. */
+export type HandlerTable<Of = Services> = {
+  readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: Handler<Of[Service][Method]> };
+};
+
+/** Handlers by `package.Service/Method`. The table that they come from has already checked their message types. */
+export type Handlers = ReadonlyMap<string, UnaryHandler<unknown, unknown> | StreamMethod<unknown, unknown>>;
+
+export interface StreamOptions {
+  readonly streams: StreamRegistry;
+  /** The streams of key-value clients have a separate limit. */
+  readonly exchanges: StreamRegistry;
+  readonly watchLimits: WatchLimits | undefined;
+}
+
+export function createHandlers({ streams, exchanges, watchLimits }: StreamOptions): Handlers {
+  const table: HandlerTable = {
+    'managepb.ClusterManagement': {
+      GetStatus: getStatus,
+      ListNodes: listNodes,
+      AddNode: changeManagepbMembers('AddNode'),
+      RemoveNode: changeManagepbMembers('RemoveNode'),
+      StepDown: stepDown,
+      ListShards: listShards,
+      FindEndpoint: findEndpoint,
+      ListEndpoints: listEndpoints,
+    },
+    'clusterpb.ClusterLeaderService': {
+      ConfirmShardMap: confirmShardMap,
+    },
+    'funk.v1.Node': {
+      Owns: owns,
+      GetStatus: getNodeStatus,
+      ListMembers: listMembers,
+      ListEndpoints: listNodeEndpoints,
+      GetShardMap: getShardMap,
+      GetShardDistribution: getShardDistribution,
+      PlanShards: planShards,
+      ConfigureShards: configureShards,
+      AddNode: changeMembers('AddNode'),
+      RemoveNode: changeMembers('RemoveNode'),
+      StepDown: stepDownFromLeading,
+      Drain: drain,
+      Undrain: undrain,
+      TakeRestartPermit: takeRestartPermit,
+      GiveRestartPermit: giveRestartPermit,
+      Join: join,
+      RoundTrip: roundTrip,
+      SendEvent: sendEvent,
+      ForceLeave: forceLeave,
+      ManageKeys: manageKeys,
+      Watch: { create: (context) => watch(context, streams, watchLimits) },
+      Query: { create: (context, method) => streaming(context, streams, { method, handler: query }) },
+      Backup: { create: (context, method) => streaming(context, streams, { method, handler: backup }) },
+    },
+    'funk.v1.Kv': {
+      Range: rangeKeys,
+      Put: putKey,
+      Delete: deleteKeys,
+      Txn: transact,
+      OpenSession: openSession,
+      CloseSession: closeSession,
+      Exchange: { create: (context) => exchange(context, exchanges) },
+    },
+    'funk.v1.Security': {
+      WhoAmI: whoAmI,
+      ReadAudit: readAudit,
+      CreateToken: createToken,
+      ListTokens: listTokens,
+      RevokeTokens: revokeTokens,
+      IssueCertificate: issueCertificate,
+      FinishSecuring: finishSecuring,
+      ExchangeAuthority: exchangeAuthority,
+      ListUsers: listUsers,
+      ChangeUser: changeUser,
+      ChangeRole: changeRole,
+    },
+    'funk.v1.Operations': {
+      ReadEvents: readEvents,
+      Reload: reload,
+      Pause: pause,
+      Resume: resume,
+    },
   };
+  return indexByMethod<unknown>(table) as Handlers;
 }
 
-export function clusterLeader(context: HandlerContext): UntypedServiceImplementation {
-  return methodsOf(context, LEADER_SERVICE)('ConfirmShardMap', confirmShardMap);
-}
-
-export function nodeService(
+/** Adapts the handlers of one service to grpc-js. */
+export function implementService(
   context: HandlerContext,
-  streams: StreamRegistry,
-  limits: WatchLimits | undefined,
+  service: ServiceDefinition,
+  handlers: Handlers,
 ): UntypedServiceImplementation {
-  const rpc = methodsOf(context, NODE_SERVICE);
-  return {
-    ...rpc('Owns', owns),
-    ...rpc('GetStatus', getNodeStatus),
-    ...rpc('ListMembers', listMembers),
-    ...rpc('ListEndpoints', listNodeEndpoints),
-    ...rpc('GetShardMap', getShardMap),
-    ...rpc('GetShardDistribution', getShardDistribution),
-    ...rpc('PlanShards', planShards),
-    ...rpc('ConfigureShards', configureShards),
-    ...rpc('AddNode', changeMembers('AddNode')),
-    ...rpc('RemoveNode', changeMembers('RemoveNode')),
-    ...rpc('StepDown', stepDownFromLeading),
-    ...rpc('Drain', drain, DRAIN_BOUND_MS),
-    ...rpc('Undrain', undrain),
-    ...rpc('TakeRestartPermit', takeRestartPermit),
-    ...rpc('GiveRestartPermit', giveRestartPermit),
-    ...rpc('Join', join),
-    ...rpc('RoundTrip', roundTrip),
-    ...rpc('SendEvent', sendEvent),
-    ...rpc('ForceLeave', forceLeave),
-    ...rpc('ManageKeys', manageKeys, MANAGE_KEYS_BOUND_MS),
-    Watch: watch(context, streams, limits),
-    Query: streaming(context, streams, { method: `${NODE_SERVICE}/Query`, handler: query }),
-    Backup: streaming(context, streams, { method: `${NODE_SERVICE}/Backup`, handler: backup }),
-  };
-}
-
-export function kvService(context: HandlerContext, streams: StreamRegistry): UntypedServiceImplementation {
-  const rpc = methodsOf(context, KV_SERVICE);
-  return {
-    ...rpc('Range', rangeKeys),
-    ...rpc('Put', putKey),
-    ...rpc('Delete', deleteKeys),
-    ...rpc('Txn', transact),
-    ...rpc('OpenSession', openSession),
-    ...rpc('CloseSession', closeSession),
-    Exchange: exchange(context, streams),
-  };
-}
-
-export function securityService(context: HandlerContext): UntypedServiceImplementation {
-  const rpc = methodsOf(context, SECURITY_SERVICE);
-  return {
-    ...rpc('WhoAmI', whoAmI),
-    ...rpc('ReadAudit', readAudit),
-    ...rpc('CreateToken', createToken),
-    ...rpc('ListTokens', listTokens),
-    ...rpc('RevokeTokens', revokeTokens),
-    ...rpc('IssueCertificate', issueCertificate),
-    ...rpc('FinishSecuring', finishSecuring),
-    ...rpc('ExchangeAuthority', exchangeAuthority),
-    ...rpc('ListUsers', listUsers),
-    ...rpc('ChangeUser', changeUser),
-    ...rpc('ChangeRole', changeRole),
-  };
-}
-
-export function operationsService(context: HandlerContext): UntypedServiceImplementation {
-  const rpc = methodsOf(context, OPERATIONS_SERVICE);
-  return {
-    ...rpc('ReadEvents', readEvents),
-    ...rpc('Reload', reload),
-    ...rpc('Pause', pause),
-    ...rpc('Resume', resume),
-  };
-}
-
-type Methods = <Request, Response>(
-  name: string,
-  handler: UnaryHandler<Request, Response>,
-  boundMs?: number,
-) => UntypedServiceImplementation;
-
-function methodsOf(context: HandlerContext, service: string): Methods {
-  return (name, handler, boundMs = CALL_BOUND_MS) => ({
-    [name]: unary(context, { method: `${service}/${name}`, handler, boundMs }),
-  });
+  const implementation: UntypedServiceImplementation = {};
+  for (const [name, { path, responseStream }] of Object.entries(service)) {
+    const method = path.slice(1);
+    const handler = handlers.get(method);
+    const isUnary = typeof handler === 'function';
+    // The generated types do not say which methods are streams.
+    assert(handler !== undefined && isUnary !== responseStream, `${method} has a handler of the right kind`);
+    implementation[name] = isUnary ? unary(context, { method, handler }) : handler.create(context, method);
+  }
+  return implementation;
 }

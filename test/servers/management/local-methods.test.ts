@@ -45,6 +45,22 @@ describe('methods for other servers of the node', () => {
     assert.deepEqual(asked, ['funk.v1.Node/Drain', 'funk.v1.Node/RemoveNode']);
   });
 
+  it('read only the credential headers, and reject those that gRPC could not forward', async () => {
+    await using cluster = await clusterOfTwo();
+    const read = new Set<string>();
+    const call = (token: string): Promise<LocalAnswer> => {
+      const sent = (name: string): string => {
+        read.add(name);
+        return token;
+      };
+      return cluster.leader.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, asker: { ...asker, sent } });
+    };
+    assert.equal((await call('plain')).kind, 'done');
+    assert.deepEqual([...read].sort(), ['authorization', 'token']);
+    const answer = await call('é');
+    assert.equal(answer.kind === 'refused' && answer.status, 3);
+  });
+
   it('are answered by another node when it is named', async () => {
     await using cluster = await clusterOfTwo();
     const ask = (node: string): Promise<LocalAnswer> =>

@@ -6,9 +6,6 @@ import { RefusedError } from '../../../../api/handle-errors.ts';
 import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
-/** Members answer within the time of a Serf query: 13 s for a thousand members in the slowest profile. */
-export const MANAGE_KEYS_BOUND_MS = 60_000;
-
 const OPERATIONS: readonly KeyOperation[] = ['install', 'use', 'remove', 'list'];
 
 export async function manageKeys(

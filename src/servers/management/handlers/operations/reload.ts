@@ -3,10 +3,10 @@ import type { ReloadRequest__Output } from '../../../../gen/funk/v1/ReloadReques
 import type { ReloadResponse } from '../../../../gen/funk/v1/ReloadResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';
 import { atNode } from '../../leader-forwarder.ts';
-import { CALL_BOUND_MS, type UnaryHandler } from '../../rpc.ts';
+import type { UnaryHandler } from '../../rpc.ts';
 
 export const reload: UnaryHandler<ReloadRequest__Output, ReloadResponse> = (context, call) =>
-  atNode(context, call, { method: context.protos.operations.Reload, boundMs: CALL_BOUND_MS }, async () => {
+  atNode(context, call, context.protos.operations.Reload, async () => {
     if (context.reload === undefined) throw new RefusedError('this node cannot reload its settings: restart it');
     const { changed, needsRestart, refused } = await context.reload();
     return {
