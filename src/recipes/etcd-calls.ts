@@ -3,7 +3,7 @@ import * as grpc from '@grpc/grpc-js';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { shownNode } from '../io/tls/shown-authority.ts';
-import { type EtcdMember, EtcdMembers, type Patience } from '../io/transport/etcd-members.ts';
+import { type EtcdMember, EtcdMembers, type Patience } from '../io/etcd-client/etcd-members.ts';
 import type { Method } from '../io/transport/etcd-wire.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';

@@ -3,7 +3,7 @@ import type * as grpc from '@grpc/grpc-js';
 import type { WatchDefinition } from '../gen/etcdserverpb/Watch.ts';
 import type { WatchRequest as WatchMessage } from '../gen/etcdserverpb/WatchRequest.ts';
 import type { WatchResponse__Output } from '../gen/etcdserverpb/WatchResponse.ts';
-import type { EtcdMember } from '../io/transport/etcd-members.ts';
+import type { EtcdMember } from '../io/etcd-client/etcd-members.ts';
 import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 import { failureOf } from './etcd-calls.ts';

@@ -15,7 +15,7 @@ import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
 import { type LocalProcesses, localProcesses } from '../io/platform/local-processes.ts';
 import type { ClusterTls } from '../io/tls/secure-options.ts';
-import type { EtcdCertificateFiles } from '../io/transport/etcd-certificates.ts';
+import type { EtcdCertificateFiles } from '../io/etcd-client/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { TAG_EP_CLIENT, TAG_EP_SERF } from '../model/tags.ts';
 

@@ -7,7 +7,7 @@ import type { ClusterCredentials } from '../client/client-options.ts';
 import { CurrentCredentials } from '../client/current-credentials.ts';
 import type { Credential } from '../io/tls/credential-file.ts';
 import { type ClusterTls, clusterTls } from '../io/tls/secure-options.ts';
-import { EtcdCertificates } from '../io/transport/etcd-certificates.ts';
+import { EtcdCertificates } from '../io/etcd-client/etcd-certificates.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ResolvedSource } from './source.ts';

@@ -1,6 +1,6 @@
 /** Generates requests for every method of etcd's API from its field tables, as protobuf and as JSON, with awkward contents. */
 import { METHODS, type Methods } from '../../src/gen/etcd-messages.ts';
-import { type Field, fieldsOf } from '../../src/servers/etcd-api/codec/message-codec.ts';
+import { type Field, fieldsOf } from '../../src/wire/etcd/message-codec.ts';
 import { type AwkwardValues, nested } from './awkward-values.ts';
 
 export type Path = keyof Methods;

@@ -8,8 +8,8 @@ import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '.
 import type { WatchRequest } from '../../gen/etcdserverpb/WatchRequest.ts';
 import type { WatchResponse__Output } from '../../gen/etcdserverpb/WatchResponse.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { type EtcdCertificateFiles, EtcdCertificates } from './etcd-certificates.ts';
-import { type EtcdMember, EtcdMembers, type Patience } from './etcd-members.ts';
+import { type EtcdCertificateFiles, EtcdCertificates } from '../etcd-client/etcd-certificates.ts';
+import { type EtcdMember, EtcdMembers, type Patience } from '../etcd-client/etcd-members.ts';
 import {
   bytesOf,
   eventsOf,

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { LeaderKey } from '../../gen/etcd-messages.ts';
 import type { KeyValue, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
-import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError, endWithError } from './etcd-error.ts';
 import { isStill, LockQueue, type Place } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';

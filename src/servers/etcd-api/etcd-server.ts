@@ -12,7 +12,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
-import { MessageWriter } from './codec/message-writer.ts';
+import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
 import { createGateway, type Page } from './http/gateway.ts';
 import { ReplyHeader } from './reply-header.ts';

@@ -8,7 +8,7 @@ import { callerOf } from '../../api/access/passed-caller.ts';
 import type { Caller, ManagementRight, Need } from '../../model/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { STATUS } from '../../io/grpc/status.ts';
-import { decodeMessage } from './codec/message-codec.ts';
+import { decodeMessage } from '../../wire/etcd/message-codec.ts';
 import { endWithError } from './etcd-error.ts';
 import { AccessError, GuardedStore } from './guarded-store.ts';
 import { LeaseGrants } from './lease-grants.ts';

@@ -6,7 +6,7 @@ import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
 import { TAG_EP_CLIENT } from '../../model/tags.ts';
 import { STATUS } from '../../io/grpc/status.ts';
-import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import type { RelayContext } from './leader-relay.ts';
 

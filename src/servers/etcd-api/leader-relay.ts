@@ -2,7 +2,7 @@
 import type { Messages, Methods } from '../../gen/etcd-messages.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { callerOf, passedOn } from '../../api/access/passed-caller.ts';
-import type { Given } from './codec/message-codec.ts';
+import type { Given } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';

@@ -1,6 +1,6 @@
 /** etcd's service Lease. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
-import { decodeMessage, encodeMessage } from './codec/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore } from './store-answers.ts';

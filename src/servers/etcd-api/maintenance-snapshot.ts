@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
-import { encodeMessage } from './codec/message-codec.ts';
+import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError, endWithError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import type { ServiceContext } from './service.ts';

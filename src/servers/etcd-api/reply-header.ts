@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import type { ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { ClusterId, NodeId, Term } from '../../model/ids.ts';
 import type { Revision } from '../../model/kv.ts';
-import { encodeMessage } from './codec/message-codec.ts';
-import type { MessageWriter } from './codec/message-writer.ts';
+import { encodeMessage } from '../../wire/etcd/message-codec.ts';
+import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 
 /** Who answers, as far as the node knows it. */
 export interface Answering {

@@ -9,7 +9,7 @@ import type { KvEvent, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
-import { decodeMessage, encodeMessage, type Given } from './codec/message-codec.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../wire/etcd/message-codec.ts';
 import { endWithError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import type { ServiceContext } from './service.ts';

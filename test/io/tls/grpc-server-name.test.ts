@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { describe, it } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { credentials, type ServiceError, status } from '@grpc/grpc-js';
-import { EtcdMember } from '../../../src/io/transport/etcd-members.ts';
+import { EtcdMember } from '../../../src/io/etcd-client/etcd-members.ts';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
 import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
 

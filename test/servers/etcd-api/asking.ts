@@ -1,8 +1,8 @@
 /** Asks a service of a node that runs no server. */
 import assert from 'node:assert/strict';
 import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/servers/etcd-api/codec/message-codec.ts';
-import { MessageWriter } from '../../../src/servers/etcd-api/codec/message-writer.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import type { Service, ServiceContext } from '../../../src/servers/etcd-api/service.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

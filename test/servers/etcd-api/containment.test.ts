@@ -7,7 +7,7 @@ import { Client, credentials, Metadata, type StatusObject } from '@grpc/grpc-js'
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { KeyValue } from '../../../src/model/kv.ts';
 import { writeKvReply } from '../../../src/servers/etcd-api/codec/kv-replies.ts';
-import { decodeMessage } from '../../../src/servers/etcd-api/codec/message-codec.ts';
+import { decodeMessage } from '../../../src/wire/etcd/message-codec.ts';
 import { createGateway, type GatewayOptions } from '../../../src/servers/etcd-api/http/gateway.ts';
 import { kvService } from '../../../src/servers/etcd-api/kv-service.ts';
 import { unary } from '../../../src/servers/etcd-api/service.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
-import { decodeMessage, encodeMessage } from '../../../src/servers/etcd-api/codec/message-codec.ts';
-import { MessageWriter } from '../../../src/servers/etcd-api/codec/message-writer.ts';
+import { decodeMessage, encodeMessage } from '../../../src/wire/etcd/message-codec.ts';
+import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { kvService } from '../../../src/servers/etcd-api/kv-service.ts';
 import { leaseService } from '../../../src/servers/etcd-api/lease-service.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';

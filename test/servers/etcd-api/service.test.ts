@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
-import { decodeMessage, encodeMessage } from '../../../src/servers/etcd-api/codec/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../../src/wire/etcd/message-codec.ts';
 import { EtcdError } from '../../../src/servers/etcd-api/etcd-error.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import { type Service, type ServiceContext, unary } from '../../../src/servers/etcd-api/service.ts';

@@ -6,8 +6,8 @@ import type { WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages
 import type { NodeHandle } from '../../../src/api/node-handle.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/servers/etcd-api/codec/message-codec.ts';
-import { MessageWriter } from '../../../src/servers/etcd-api/codec/message-writer.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import { watchService } from '../../../src/servers/etcd-api/watch-service.ts';
 import { LeaderPresence } from '../../../src/servers/etcd-api/watch-leader.ts';

@@ -3,7 +3,7 @@ import { assert, unreachable } from '../../../base/assert.ts';
 import type { KeyValue, KvResult, Revision } from '../../../model/kv.ts';
 import { NO_LEASE } from '../../../model/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
-import type { MessageWriter } from './message-writer.ts';
+import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';
 
 /** The reply to Put, Range, DeleteRange or Txn. */
 export function writeKvReply(

@@ -14,7 +14,7 @@ import {
 import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import { EtcdError } from '../etcd-error.ts';
-import { FieldReader } from './field-reader.ts';
+import { FieldReader } from '../../../wire/etcd/field-reader.ts';
 
 type Put = Extract<StoreOperation, { kind: 'put' }>;
 type Delete = Extract<StoreOperation, { kind: 'delete' }>;

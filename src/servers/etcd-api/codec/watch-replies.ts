@@ -2,7 +2,7 @@
 import type { KvEvent, Revision } from '../../../model/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
 import { writeKeyValue } from './kv-replies.ts';
-import type { MessageWriter } from './message-writer.ts';
+import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';
 
 const EVENTS = 11;
 const DELETE = 1;

@@ -7,7 +7,7 @@ import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import { Metadata } from '../../../io/grpc/metadata.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
-import { decodeMessage } from '../codec/message-codec.ts';
+import { decodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { jsonOfMessage, jsonText } from './json-codec.ts';
 import { sendError, streamErrorText } from './http-errors.ts';
 import type { ReportFailure } from '../../../model/contained-failures.ts';

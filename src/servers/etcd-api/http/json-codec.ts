@@ -3,7 +3,7 @@
  * Requests may also have names like `rangeEnd`, and numbers.
  */
 import type { Messages } from '../../../gen/etcd-messages.ts';
-import { defaultOf, type Field, fieldsOf, type Given, type MessageName } from '../codec/message-codec.ts';
+import { defaultOf, type Field, fieldsOf, type Given, type MessageName } from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';

@@ -1,7 +1,7 @@
 /** Turns the body of a request to the JSON gateway into protobuf messages. */
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
-import { encodeMessage } from '../codec/message-codec.ts';
+import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { messageOfJson } from './json-codec.ts';
 

@@ -5,7 +5,7 @@ import type { Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import { EtcdError } from '../../../../src/servers/etcd-api/etcd-error.ts';
-import { decodeMessage, encodeMessage } from '../../../../src/servers/etcd-api/codec/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../../../src/wire/etcd/message-codec.ts';
 import { createGateway } from '../../../../src/servers/etcd-api/http/gateway.ts';
 import { unary } from '../../../../src/servers/etcd-api/service.ts';
 import type { GrpcMethod } from '../../../../src/io/grpc/grpc-call.ts';

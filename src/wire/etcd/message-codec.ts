@@ -2,9 +2,9 @@
  * Encodes and decodes every message of `proto/etcd`, by the tables made from there. It costs a few microseconds for a message: requests and replies that come by the
  * ten thousand have code of their own in `kv-requests.ts`, `kv-replies.ts` and `watch-replies.ts`.
  */
-import { DecodeError } from '../../../base/errors.ts';
-import { once } from '../../../base/once.ts';
-import { ENUMS, FIELDS, type Messages } from '../../../gen/etcd-messages.ts';
+import { DecodeError } from '../../base/errors.ts';
+import { once } from '../../base/once.ts';
+import { ENUMS, FIELDS, type Messages } from '../../gen/etcd-messages.ts';
 import { FieldReader } from './field-reader.ts';
 import { MessageWriter } from './message-writer.ts';
 

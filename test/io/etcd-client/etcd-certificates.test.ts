@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { EtcdCertificates } from '../../../src/io/transport/etcd-certificates.ts';
+import { EtcdCertificates } from '../../../src/io/etcd-client/etcd-certificates.ts';
 import { NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
 
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };

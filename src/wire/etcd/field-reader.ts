@@ -1,5 +1,5 @@
 /** Reads the fields of one protobuf message in the order in which they came. */
-import { DecodeError } from '../../../base/errors.ts';
+import { DecodeError } from '../../base/errors.ts';
 
 const VARINT = 0;
 const FIXED64 = 1;

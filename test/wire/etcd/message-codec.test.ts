@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
-import { DecodeError } from '../../../../src/base/errors.ts';
-import { FIELDS } from '../../../../src/gen/etcd-messages.ts';
+import { DecodeError } from '../../../src/base/errors.ts';
+import { FIELDS } from '../../../src/gen/etcd-messages.ts';
 import {
   decodeMessage,
   defaultOf,
@@ -14,8 +14,8 @@ import {
   type Field,
   fieldsOf,
   type MessageName,
-} from '../../../../src/servers/etcd-api/codec/message-codec.ts';
-import { ROOT } from '../../../tools/source-tree.ts';
+} from '../../../src/wire/etcd/message-codec.ts';
+import { ROOT } from '../../tools/source-tree.ts';
 
 const FOLDER: string = join(ROOT, 'proto');
 const NAMES = Object.keys(FIELDS) as MessageName[];

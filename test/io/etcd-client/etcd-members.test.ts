@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { credentials } from '@grpc/grpc-js';
 import type { EtcdAnswer } from '../../../src/core/etcd-backend/messages.ts';
-import { EtcdMembers } from '../../../src/io/transport/etcd-members.ts';
+import { EtcdMembers } from '../../../src/io/etcd-client/etcd-members.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 
 const URLS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3'];

@@ -2,7 +2,7 @@
  * Writes protobuf messages from their end to their beginning: so the length in front of a message inside another is known when it is due.
  * Fields are written from the last to the first, those of a list too.
  */
-import { utf8 } from '../../../base/bytes.ts';
+import { utf8 } from '../../base/bytes.ts';
 
 const FIRST_BYTES = 4_096;
 /** A larger message is not copied: it takes the writer's memory with it. */
