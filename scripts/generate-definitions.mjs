@@ -33,7 +33,6 @@ export function writeDefinitions(protoFolder, outDir) {
     '@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto',
   );
   write('definitions.ts', definitions('DEFINITIONS', [...files.sort(), protoPath]));
-  write('etcd-definitions.ts', definitions('ETCD_DEFINITIONS', ['etcd/rpc.proto', 'etcd/auth.proto']));
   write(
     'reflection-definitions.ts',
     definitions('REFLECTION_DEFINITIONS', [reflection]),

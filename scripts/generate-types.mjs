@@ -21,7 +21,10 @@ function protoFiles(folder, prefix = '') {
   });
 }
 
-const files = protoFiles(join(root, 'proto')).sort();
+// The types of etcd's API come from `writeEtcdMessages`, together with the tables for its codec.
+const files = protoFiles(join(root, 'proto'))
+  .filter((path) => !path.startsWith('etcd/'))
+  .sort();
 rmSync(outDir, { recursive: true, force: true });
 mkdirSync(outDir, { recursive: true });
 // The options are those of run-time loading (src/api/management/service-definition.ts): what is typed is what arrives.

@@ -63,7 +63,7 @@ const PUBLIC = [
 /** The only folders that may import each package. Tests may import all of them. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@grpc/grpc-js': ['src/io', 'src/api', 'src/servers', 'src/client', 'src/recipes', 'src/gen', 'examples', 'bench'],
-  '@grpc/proto-loader': ['src/io', 'src/servers/management', 'src/gen', 'examples'],
+  '@grpc/proto-loader': ['src/servers/management', 'src/gen', 'examples'],
   '@grpc/reflection': ['src/servers/management'],
   '@opentelemetry/api': ['src/api/routing'],
   croner: ['src/recipes'],

@@ -1,10 +1,18 @@
 /** Calls to the endpoints of a store with etcd's API: the next one when one is silent, again when all are, with a name and password if need be. */
-import * as grpc from '@grpc/grpc-js';
+import type * as grpc from '@grpc/grpc-js';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { shownNode } from '../io/tls/shown-authority.ts';
 import { type EtcdMember, EtcdMembers, type Patience } from '../io/etcd-client/etcd-members.ts';
-import type { Method } from '../io/transport/etcd-wire.ts';
+import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
+import {
+  type CallResult,
+  callEtcd,
+  type EtcdPath,
+  type RequestFor,
+  type ResponseFor,
+  RPC,
+} from '../io/etcd-client/etcd-rpc.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';
 import type { ResolvedSource } from './source.ts';
@@ -17,24 +25,6 @@ const PAUSE_MS_MAX = 1_000;
 const TLS_PROBE_MS = 2_000;
 /** An answer from another cluster is accepted when all endpoints agree on it, as after a restore, or when the known cluster was silent for this long. */
 const STRANGER_AFTER_MS = 30_000;
-
-/** Codes of an endpoint that cannot answer; refusals have others. */
-const SILENT: readonly grpc.status[] = [
-  grpc.status.UNAVAILABLE,
-  grpc.status.DEADLINE_EXCEEDED,
-  grpc.status.CANCELLED,
-  grpc.status.UNKNOWN,
-  grpc.status.INTERNAL,
-];
-/** Messages that concern one endpoint or moment only. */
-const PASSES = /not supported for learner|not capable|too many requests/;
-const NEVER_SENT = /^No connection established/;
-const OLD_TOKEN = /invalid auth token|revision of auth store is old/;
-
-export type AnyMethod<Request, Response> = Method<Request, Response> & { readonly requestStream: boolean };
-export interface WithHeader {
-  readonly header: { readonly clusterId: unknown } | null;
-}
 
 export interface Terms {
   /** So long the request is repeated while nobody answers. */
@@ -51,26 +41,16 @@ export interface Answered<Response> {
   readonly wasDelayed: boolean;
 }
 
-interface Failure {
-  readonly kind: 'failed';
-  readonly reason: string;
-  readonly isRefused: boolean;
-  /** The request may have taken effect all the same. */
-  readonly isDoubtful?: boolean;
-}
-
 interface Tally {
   /** Attempts that have or may have taken effect. */
   doubtful: number;
 }
 
-interface Question<Request, Response> {
-  readonly method: AnyMethod<Request, Response>;
-  readonly request: Request;
+interface Question<Path extends EtcdPath> {
+  readonly path: Path;
+  readonly request: RequestFor<Path>;
   readonly until: number;
 }
-
-type Answer<Response> = { readonly kind: 'answer'; readonly response: Response } | Failure;
 
 interface Opened {
   readonly members: EtcdMembers;
@@ -82,7 +62,6 @@ interface Opened {
 
 export class EtcdCalls {
   readonly #find: () => ResolvedSource;
-  readonly #authenticate: AnyMethod<{ name: string; password: string }, WithHeader & { readonly token: string }>;
   readonly #onMoved: () => void;
   #opening: Promise<Opened> | undefined;
   #token: string | undefined;
@@ -93,26 +72,21 @@ export class EtcdCalls {
   #isClosed = false;
 
   /** `find` is called with the first request, and again after it has thrown. `onMoved`: another endpoint is used from now on. */
-  constructor(
-    find: () => ResolvedSource,
-    authenticate: AnyMethod<{ name: string; password: string }, WithHeader & { readonly token: string }>,
-    onMoved: () => void,
-  ) {
+  constructor(find: () => ResolvedSource, onMoved: () => void) {
     this.#find = find;
-    this.#authenticate = authenticate;
     this.#onMoved = onMoved;
   }
 
-  async ask<Request, Response extends WithHeader>(
-    method: AnyMethod<Request, Response>,
-    request: Request,
+  async ask<Path extends EtcdPath>(
+    path: Path,
+    request: RequestFor<Path>,
     { limitMs, isWrite = false }: Terms,
-  ): Promise<Answered<Response>> {
+  ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     const tally: Tally = { doubtful: 0 };
     for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       const { address } = await this.#open();
-      const answer = (await this.#introduce(address, until)) ?? (await this.#once({ method, request, until }, tally));
+      const answer = (await this.#introduce(address, until)) ?? (await this.#once({ path, request, until }, tally));
       if (answer.kind === 'answer')
         return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: pauseMs > PAUSE_MS };
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
@@ -135,10 +109,8 @@ export class EtcdCalls {
     return (await this.#open()).members.current;
   }
 
-  metadata(): grpc.Metadata {
-    const metadata = new grpc.Metadata();
-    if (this.#token !== undefined) metadata.set('token', this.#token);
-    return metadata;
+  get token(): string | undefined {
+    return this.#token;
   }
 
   close(): void {
@@ -175,78 +147,48 @@ export class EtcdCalls {
   }
 
   /** Exchanges name and password for a token, which the store may forget. Resolves with what went wrong. */
-  async #introduce({ user, password = '' }: ResolvedSource, until: number): Promise<Failure | undefined> {
+  async #introduce({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
     if (user === undefined || this.#token !== undefined) return undefined;
-    const answer = await this.#once({ method: this.#authenticate, request: { name: user, password }, until });
+    const answer = await this.#once({ path: RPC.authenticate, request: { name: user, password }, until });
     if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
     this.#token = answer.response.token;
     return undefined;
   }
 
   /** Asks the endpoints one after the other until one answers. */
-  async #once<Request, Response extends WithHeader>(
-    { method, request, until }: Question<Request, Response>,
+  async #once<Path extends EtcdPath>(
+    { path, request, until }: Question<Path>,
     tally: Tally = { doubtful: 0 },
-  ): Promise<Answer<Response>> {
+  ): Promise<CallResult<Path>> {
     const { members } = await this.#open();
-    return await new Promise((resolve) => {
-      members.ask<Answer<Response>>(
+    const unsupported: EtcdFailure[] = [];
+    const answer = await new Promise<CallResult<Path>>((resolve) => {
+      members.ask<CallResult<Path>>(
         patience(until),
         (member, deadline, onEnd) => {
           tally.doubtful += 1;
-          this.#call({ member, members, deadline, method, request }, (answer) => {
-            if (answer.kind === 'failed' && !answer.isDoubtful) tally.doubtful -= 1;
-            onEnd(answer);
+          callEtcd(member.brief, path, request, { deadline, token: this.#token }, (received) => {
+            const result = received.kind === 'answer' ? this.#checked(received.response, member, members) : received;
+            if (result.kind === 'failed' && !result.isDoubtful) tally.doubtful -= 1;
+            if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
+            onEnd(result);
           });
         },
         resolve,
       );
     });
-  }
-
-  #call<Request, Response extends WithHeader>(
-    { member, members, deadline, method, request }: Call<Request, Response>,
-    onEnd: (answer: Answer<Response>) => void,
-  ): void {
-    const { path, requestSerialize, responseDeserialize, requestStream } = method;
-    const client = member.brief;
-    const onAnswer = (response: Response): void => onEnd(this.#checked(response, member, members));
-    if (!requestStream) {
-      client.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request,
-        this.metadata(),
-        { deadline },
-        (error, response) => (error !== null || response === undefined ? onEnd(failureOf(error)) : onAnswer(response)),
-      );
-      return;
-    }
-    // One message in a stream of its own, for renewals of leases.
-    const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, this.metadata(), {
-      deadline,
-    });
-    let isOver = false;
-    const endOnce = (end: () => void): void => {
-      if (isOver) return;
-      isOver = true;
-      end();
-      stream.cancel();
-    };
-    stream.on('data', (response: Response) => endOnce(() => onAnswer(response)));
-    stream.on('error', (error: grpc.ServiceError) => endOnce(() => onEnd(failureOf(error))));
-    stream.on('end', () => endOnce(() => onEnd(failureOf(null))));
-    stream.write(request);
+    // If none of the endpoints is an etcd, retrying cannot help.
+    const last = unsupported[members.all.length - 1];
+    return last === undefined ? answer : { ...last, isRefused: true };
   }
 
   /** Endpoints of two clusters in one list would let two processes hold the same lock. */
-  #checked<Response extends WithHeader>(
-    response: Response,
+  #checked<Path extends EtcdPath>(
+    response: ResponseFor<Path>,
     { url }: EtcdMember,
     { all }: EtcdMembers,
-  ): Answer<Response> {
-    const cluster = String(response.header?.clusterId ?? '');
+  ): CallResult<Path> {
+    const cluster = response.header?.clusterId ?? '';
     const now = performance.now();
     this.#clusters.set(url, cluster);
     const isAgreed = all.every((member) => this.#clusters.get(member.url) === cluster);
@@ -267,14 +209,6 @@ export class EtcdCalls {
   }
 }
 
-interface Call<Request, Response> {
-  readonly member: EtcdMember;
-  readonly members: EtcdMembers;
-  readonly deadline: number;
-  readonly method: AnyMethod<Request, Response>;
-  readonly request: Request;
-}
-
 /** A port that requires TLS only closes a plain connection, which says nothing about the cause. */
 async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise<string> {
   const plain = endpoints.find((url) => url.startsWith('http:'));
@@ -290,19 +224,4 @@ async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise
 function patience(until: number): Patience {
   const leftMs = Math.max(1, Math.ceil(until - performance.now()));
   return { ...PATIENCE, limitMs: Math.min(leftMs, PATIENCE.limitMs) };
-}
-
-export function failureOf(error: grpc.ServiceError | null): Failure {
-  if (error === null)
-    return { kind: 'failed', reason: 'the connection was closed', isRefused: false, isDoubtful: true };
-  const { code, details } = error;
-  const reason = code === grpc.status.DEADLINE_EXCEEDED ? 'the attempt timed out' : plainReason(details);
-  const isSilent = SILENT.includes(code);
-  const isDoubtful = isSilent && !NEVER_SENT.test(details);
-  return { kind: 'failed', reason, isRefused: !isSilent && !PASSES.test(reason), isDoubtful };
-}
-
-/** For failed connections, the error of the system; the rest is about the library. */
-function plainReason(details: string): string {
-  return (/Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(details)?.[1] ?? details).trim();
 }

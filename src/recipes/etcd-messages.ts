@@ -1,15 +1,15 @@
 /** Converts requests and answers of the store to messages of etcd's v3 API and back. */
 import { unreachable } from '../base/assert.ts';
-import { plainBytes } from '../base/bytes.ts';
-import type { Compare } from '../gen/etcdserverpb/Compare.ts';
-import type { RangeRequest } from '../gen/etcdserverpb/RangeRequest.ts';
-import type { RequestOp } from '../gen/etcdserverpb/RequestOp.ts';
-import type { ResponseOp__Output } from '../gen/etcdserverpb/ResponseOp.ts';
-import type { TxnRequest } from '../gen/etcdserverpb/TxnRequest.ts';
-import type { Event__Output } from '../gen/mvccpb/Event.ts';
-import type { KeyValue__Output } from '../gen/mvccpb/KeyValue.ts';
 import type {
-  KeyRange,
+  Compare,
+  Event,
+  KeyValue as KeyValueMessage,
+  RangeRequest,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+} from '../gen/etcd-messages.ts';
+import type {
   KeyValue,
   KvEvent,
   KvRelation,
@@ -19,6 +19,7 @@ import type {
   StoreQuery,
   StoreTransaction,
 } from '../model/kv.ts';
+import type { Given } from '../wire/etcd/message-codec.ts';
 
 const ORDERS = { ascend: 'ASCEND', descend: 'DESCEND' } as const;
 const TARGETS = {
@@ -35,64 +36,58 @@ const RELATIONS: Readonly<Record<KvRelation, 'EQUAL' | 'NOT_EQUAL' | 'LESS' | 'G
   greater: 'GREATER',
 };
 
-/** etcd takes an empty end that is sent for one that is far away: a deletion would delete all that follows. */
-export function keysOf({ key, rangeEnd }: KeyRange): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } {
-  return rangeEnd.length === 0 ? { key } : { key, rangeEnd };
-}
-
-export function rangeRequest({ order, target, key, rangeEnd, ...same }: StoreQuery): RangeRequest {
+export function rangeRequest({ order, target, ...same }: StoreQuery): Given<RangeRequest> {
   return {
     ...same,
-    ...keysOf({ key, rangeEnd }),
     ...(order !== undefined && { sortOrder: ORDERS[order] }),
     ...(target !== undefined && { sortTarget: TARGETS[target] }),
   };
 }
 
-export function txnRequest({ compares, success, failure }: StoreTransaction): TxnRequest {
+export function txnRequest({ compares, success, failure }: StoreTransaction): Given<TxnRequest> {
   return { compare: compares.map(compareOf), success: success.map(requestOf), failure: failure.map(requestOf) };
 }
 
-function requestOf(operation: StoreOperation): RequestOp {
+function requestOf(operation: StoreOperation): Given<RequestOp> {
   switch (operation.kind) {
     case 'put': {
       const { kind: _, ...requestPut } = operation;
-      return { requestPut, request: 'requestPut' };
+      return { requestPut };
     }
     case 'delete': {
-      const requestDeleteRange = { ...keysOf(operation), prevKv: operation.prevKv };
-      return { requestDeleteRange, request: 'requestDeleteRange' };
+      const { kind: _, ...requestDeleteRange } = operation;
+      return { requestDeleteRange };
     }
     case 'range': {
       const { kind: _, ...query } = operation;
-      return { requestRange: rangeRequest(query), request: 'requestRange' };
+      return { requestRange: rangeRequest(query) };
     }
     case 'txn':
-      return { requestTxn: txnRequest(operation), request: 'requestTxn' };
+      return { requestTxn: txnRequest(operation) };
     default:
       return unreachable(operation);
   }
 }
 
-function compareOf({ key, rangeEnd, relation, ...rest }: StoreCompare): Compare {
-  const common = { key, result: RELATIONS[relation], ...(rangeEnd !== undefined && { rangeEnd }) };
+function compareOf({ key, rangeEnd, relation, ...rest }: StoreCompare): Given<Compare> {
+  const common = { key, rangeEnd, result: RELATIONS[relation] };
   switch (rest.target) {
     case 'version':
-      return { ...common, target: 'VERSION', version: rest.operand, targetUnion: 'version' };
+      return { ...common, target: 'VERSION', version: rest.operand };
     case 'createRevision':
-      return { ...common, target: 'CREATE', createRevision: rest.operand, targetUnion: 'createRevision' };
+      return { ...common, target: 'CREATE', createRevision: rest.operand };
     case 'modRevision':
-      return { ...common, target: 'MOD', modRevision: rest.operand, targetUnion: 'modRevision' };
+      return { ...common, target: 'MOD', modRevision: rest.operand };
     case 'value':
-      return { ...common, target: 'VALUE', value: rest.operand, targetUnion: 'value' };
+      return { ...common, target: 'VALUE', value: rest.operand };
     case 'lease':
-      return { ...common, target: 'LEASE', lease: rest.operand, targetUnion: 'lease' };
+      return { ...common, target: 'LEASE', lease: rest.operand };
     default:
       return unreachable(rest);
   }
 }
 
-export function resultOf(answer: ResponseOp__Output): KvResult {
+export function resultOf(answer: ResponseOp): KvResult {
   const { responseRange, responsePut, responseDeleteRange, responseTxn } = answer;
   if (responseRange) {
     const { kvs, more, count } = responseRange;
@@ -107,13 +102,13 @@ export function resultOf(answer: ResponseOp__Output): KvResult {
   return { kind: 'put', prev: responsePut?.prevKv ? keyValueOf(responsePut.prevKv) : undefined };
 }
 
-export function keyValueOf({ key, value, createRevision, modRevision, version, lease }: KeyValue__Output): KeyValue {
-  const kv = { key: plainBytes(key), value: plainBytes(value), createRevision, modRevision, version };
-  return String(lease) === '0' ? kv : { ...kv, lease: String(lease) };
+export function keyValueOf({ key, value, createRevision, modRevision, version, lease }: KeyValueMessage): KeyValue {
+  const kv = { key, value, createRevision, modRevision, version };
+  return lease === '0' ? kv : { ...kv, lease };
 }
 
-export function eventOf({ type, kv, prevKv }: Event__Output): KvEvent {
-  const told = kv === null ? NOTHING : keyValueOf(kv);
+export function eventOf({ type, kv, prevKv }: Event): KvEvent {
+  const told = kv === undefined ? NOTHING : keyValueOf(kv);
   return { kind: type === 'PUT' ? 'put' : 'delete', kv: told, ...(prevKv && { prev: keyValueOf(prevKv) }) };
 }
 

@@ -1,5 +1,6 @@
 /** The store that answers etcd's v3 API: an etcd, or a cluster of funknodes. */
-import { loadMethods, type Methods } from '../io/transport/etcd-wire.ts';
+import { LEASE_EXISTS, NO_LEASE } from '../io/etcd-client/etcd-failures.ts';
+import { RPC } from '../io/etcd-client/etcd-rpc.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
 import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
@@ -12,36 +13,33 @@ import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from './store.ts
 const TERMS: Terms = { limitMs: 10_000 };
 /** Nobody waits for longer at the end. */
 const REVOKE_TERMS: Terms = { limitMs: 2_000 };
-const LEASE_EXISTS = /lease already exists/;
-const NO_LEASE = /requested lease not found/;
 
 export class EtcdStore implements Store {
-  readonly #methods: Methods = loadMethods();
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
 
   /** `find` is called with the first request, and again after it has thrown. */
   constructor(find: () => ResolvedSource) {
-    this.#calls = new EtcdCalls(find, this.#methods.auth.Authenticate, () => {
+    this.#calls = new EtcdCalls(find, () => {
       for (const watch of this.#watches) watch.move();
     });
   }
 
   async read(query: StoreQuery, limitMs: number = TERMS.limitMs): Promise<ReadAnswer> {
-    const { response } = await this.#calls.ask(this.#methods.kv.Range, rangeRequest(query), { limitMs });
+    const { response } = await this.#calls.ask(RPC.range, rangeRequest(query), { limitMs });
     return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(keyValueOf) };
   }
 
   async txn(transaction: StoreTransaction, limitMs: number = TERMS.limitMs): Promise<TxnAnswer> {
     const terms = { limitMs, isWrite: true };
-    const { response, isRepeated } = await this.#calls.ask(this.#methods.kv.Txn, txnRequest(transaction), terms);
+    const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), terms);
     const { succeeded, responses, header } = response;
     return { revision: header?.revision ?? 0, succeeded, results: responses.map(resultOf), isRepeated };
   }
 
   async grant(lease: LeaseId, ttlSeconds: number): Promise<number> {
     try {
-      const { response } = await this.#calls.ask(this.#methods.lease.LeaseGrant, { ID: lease, TTL: ttlSeconds }, TERMS);
+      const { response } = await this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, TERMS);
       return response.TTL;
     } catch (error) {
       // An earlier attempt has succeeded without an answer.
@@ -51,32 +49,31 @@ export class EtcdStore implements Store {
   }
 
   async renew(lease: LeaseId, limitMs: number): Promise<number> {
-    return (await this.#calls.ask(this.#methods.lease.LeaseKeepAlive, { ID: lease }, { limitMs })).response.TTL;
+    return (await this.#calls.ask(RPC.leaseKeepAlive, { ID: lease }, { limitMs })).response.TTL;
   }
 
   async revoke(lease: LeaseId): Promise<void> {
     try {
-      await this.#calls.ask(this.#methods.lease.LeaseRevoke, { ID: lease }, REVOKE_TERMS);
+      await this.#calls.ask(RPC.leaseRevoke, { ID: lease }, REVOKE_TERMS);
     } catch (error) {
       if (!(error instanceof StoreRefusedError && NO_LEASE.test(error.message))) throw error;
     }
   }
 
   async keysOf(lease: LeaseId): Promise<readonly Uint8Array[]> {
-    const { response } = await this.#calls.ask(this.#methods.lease.LeaseTimeToLive, { ID: lease, keys: true }, TERMS);
+    const { response } = await this.#calls.ask(RPC.leaseTimeToLive, { ID: lease, keys: true }, TERMS);
     return response.keys;
   }
 
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
     const watch = new EtcdWatch(request, {
-      method: this.#methods.watch.Watch,
       member: async () => {
         const probe = { key: request.key, limit: 1, keysOnly: true };
-        const { response, wasDelayed } = await this.#calls.ask(this.#methods.kv.Range, probe, TERMS);
+        const { response, wasDelayed } = await this.#calls.ask(RPC.range, probe, TERMS);
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
         return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
       },
-      metadata: () => this.#calls.metadata(),
+      token: () => this.#calls.token,
       onOutcome: (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(watch);
         listener(outcome);

@@ -5,14 +5,13 @@ import * as grpc from '@grpc/grpc-js';
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import { FunkError } from '../../src/base/errors.ts';
 import type { KeyValue } from '../../src/client.ts';
-import { loadMethods, type Method } from '../../src/io/transport/etcd-wire.ts';
+import { codecFor, type EtcdPath, type RequestFor, type ResponseFor, RPC } from '../../src/io/etcd-client/etcd-rpc.ts';
 import type { KvEvent, StoreCompare, StoreOperation } from '../../src/model/kv.ts';
 import { keyValueOf, rangeRequest, resultOf, txnRequest } from '../../src/recipes/etcd-messages.ts';
 import { EtcdStore } from '../../src/recipes/etcd-store.ts';
 import { putting, reading } from '../../src/recipes/store.ts';
 import type { LoadClient } from './kv-load.ts';
 
-const METHODS = loadMethods();
 const CHANNEL = { 'grpc.initial_reconnect_backoff_ms': 100, 'grpc.max_reconnect_backoff_ms': 300 } as const;
 /** After so long another node is asked for a read. */
 const READ_MS = 1_000;
@@ -39,7 +38,7 @@ export class EtcdLoadClient implements LoadClient {
     const end = performance.now() + timeoutMs;
     for (;;) {
       try {
-        const { kvs } = await this.#ask(METHODS.kv.Range, rangeRequest(reading(key)), READ_MS);
+        const { kvs } = await this.#ask(RPC.range, rangeRequest(reading(key)), READ_MS);
         return this.#see(key, kvs.map(keyValueOf)[0]);
       } catch (error) {
         if (performance.now() > end) throw refusal('FUNK_TIMED_OUT', error);
@@ -50,7 +49,7 @@ export class EtcdLoadClient implements LoadClient {
   }
 
   async put(key: string, value: string, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
-    const { header } = await this.#write(METHODS.kv.Put, { key: utf8(key), value: utf8(value) }, timeoutMs);
+    const { header } = await this.#write('/etcdserverpb.KV/Put', { key: utf8(key), value: utf8(value) }, timeoutMs);
     this.#seen.push({ key, value, revision: header?.revision ?? 0 });
   }
 
@@ -66,7 +65,7 @@ export class EtcdLoadClient implements LoadClient {
         : { key: utf8(key), relation: 'equal', target: 'value', operand: utf8(expected) };
     const failure: StoreOperation[] = [{ kind: 'range', ...reading(key) }];
     const request = txnRequest({ kind: 'txn', compares: [compare], success: [putting(key, utf8(value))], failure });
-    const answer = await this.#write(METHODS.kv.Txn, request, timeoutMs);
+    const answer = await this.#write(RPC.txn, request, timeoutMs);
     if (answer.succeeded) {
       this.#seen.push({ key, value, revision: answer.header?.revision ?? 0 });
       return { succeeded: true };
@@ -85,13 +84,13 @@ export class EtcdLoadClient implements LoadClient {
   }
 
   /** Sent once: without an answer it may have taken effect. */
-  async #write<Request, Response>(
-    method: Method<Request, Response>,
-    request: Request,
+  async #write<Path extends EtcdPath>(
+    path: Path,
+    request: RequestFor<Path>,
     timeoutMs: number,
-  ): Promise<Response> {
+  ): Promise<ResponseFor<Path>> {
     try {
-      return await this.#ask(method, request, timeoutMs);
+      return await this.#ask(path, request, timeoutMs);
     } catch (error) {
       this.#turn();
       const { details = '' } = error as Partial<grpc.ServiceError>;
@@ -103,16 +102,13 @@ export class EtcdLoadClient implements LoadClient {
     this.#nodes.push(this.#nodes.shift() as grpc.Client);
   }
 
-  #ask<Request, Response>(
-    { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
-    request: Request,
-    timeoutMs: number,
-  ): Promise<Response> {
+  #ask<Path extends EtcdPath>(path: Path, request: RequestFor<Path>, timeoutMs: number): Promise<ResponseFor<Path>> {
+    const { encode, decode } = codecFor(path);
     return new Promise((resolve, reject) => {
       (this.#nodes[0] as grpc.Client).makeUnaryRequest(
         path,
-        requestSerialize,
-        responseDeserialize,
+        encode,
+        decode,
         request,
         { deadline: Date.now() + timeoutMs },
         (error, response) => (response === undefined ? reject(error ?? new Error('no response')) : resolve(response)),

@@ -80,10 +80,10 @@ export class EtcdMembers implements AsyncDisposable {
   }
 
   /** Starts a member that was stopped, and waits until it answers. */
-  async restart(number: number): Promise<void> {
+  async restart(number: number, flags: readonly string[] = []): Promise<void> {
     const member = this.#members[number] as Member;
     member.process = new PeerProcess('etcd', member.args);
-    await this.#answers(member.url);
+    await this.#answers(member.url, flags);
   }
 
   ask(...words: readonly string[]): Promise<string> {
@@ -94,8 +94,12 @@ export class EtcdMembers implements AsyncDisposable {
     return runProgram('env', ['ETCDCTL_API=3', 'etcdctl', ...this.#flags, '--endpoints', endpoints, ...words], 10_000);
   }
 
-  async #answers(url: string): Promise<void> {
-    await until('etcd answers', () => this.#askAt(url, ['endpoint', 'health']).then(() => true, String), PATIENCE_MS);
+  async #answers(url: string, flags: readonly string[] = []): Promise<void> {
+    await until(
+      'etcd answers',
+      () => this.#askAt(url, [...flags, 'endpoint', 'health']).then(() => true, String),
+      PATIENCE_MS,
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,9 +4,9 @@
  */
 import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
-import type { EtcdAnswer } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
+import type { EtcdFailure } from './etcd-failures.ts';
 
 /** After this time the preferred member is tried first again, and stays if it answers in time. */
 const RETURN_MS = 15_000;
@@ -66,13 +66,11 @@ export interface Patience {
   readonly limitMs: number;
 }
 
-type Failure = Extract<EtcdAnswer, { kind: 'failed' }>;
-
 /** Sends the request to one member; must settle by the deadline. */
-export type AskMember<Answer extends { readonly kind: string } = EtcdAnswer> = (
+export type AskMember<Answer extends { readonly kind: string }> = (
   member: EtcdMember,
   deadline: number,
-  onEnd: (answer: Answer | Failure) => void,
+  onEnd: (answer: Answer | EtcdFailure) => void,
 ) => void;
 
 export class EtcdMembers {
@@ -103,10 +101,10 @@ export class EtcdMembers {
    * Tries one member after the other until one has answered: the next one when it fails or is silent. So a request may be executed twice, and must
    * be safe to repeat.
    */
-  ask<Answer extends { readonly kind: string } = EtcdAnswer>(
+  ask<Answer extends { readonly kind: string }>(
     { hedgeMs, limitMs }: Patience,
     askMember: AskMember<Answer>,
-    onAnswer: (answer: Answer | Failure) => void,
+    onAnswer: (answer: Answer | EtcdFailure) => void,
   ): void {
     const order = this.#order();
     const deadline = Date.now() + limitMs;
@@ -114,12 +112,12 @@ export class EtcdMembers {
     let asked = 0;
     let isOver = false;
     let hedge: NodeJS.Timeout | undefined;
-    const finish = (answer: Answer | Failure): void => {
+    const finish = (answer: Answer | EtcdFailure): void => {
       isOver = true;
       clearTimeout(hedge);
       onAnswer(answer);
     };
-    const onEnd = (member: EtcdMember, answer: Answer | Failure): void => {
+    const onEnd = (member: EtcdMember, answer: Answer | EtcdFailure): void => {
       if (Date.now() < deadline) member.unansweredSince = Number.POSITIVE_INFINITY;
       if (!isFailure(answer) || answer.isRefused) {
         this.#onWell(member);
@@ -206,7 +204,7 @@ export class EtcdMembers {
   }
 }
 
-function isFailure(answer: { readonly kind: string }): answer is Failure {
+function isFailure(answer: { readonly kind: string }): answer is EtcdFailure {
   return answer.kind === 'failed';
 }
 

@@ -5,22 +5,12 @@
 import * as grpc from '@grpc/grpc-js';
 import { assert, unreachable } from '../../base/assert.ts';
 import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
-import type { WatchRequest } from '../../gen/etcdserverpb/WatchRequest.ts';
-import type { WatchResponse__Output } from '../../gen/etcdserverpb/WatchResponse.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { type EtcdCertificateFiles, EtcdCertificates } from '../etcd-client/etcd-certificates.ts';
 import { type EtcdMember, EtcdMembers, type Patience } from '../etcd-client/etcd-members.ts';
-import {
-  bytesOf,
-  eventsOf,
-  leaseAnswer,
-  loadMethods,
-  type Method,
-  type Methods,
-  rangeAnswer,
-  txnAnswer,
-  txnRequest,
-} from './etcd-wire.ts';
+import { LEASE_EXISTS, NO_PERMISSION } from '../etcd-client/etcd-failures.ts';
+import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from '../etcd-client/etcd-rpc.ts';
+import { bytesOf, eventsOf, leaseAnswer, rangeAnswer, txnAnswer, txnRequest } from './etcd-wire.ts';
 
 /** Time limit of short requests: several members can be tried within the shortest lease (2 s). */
 const BRIEF: Patience = { hedgeMs: 250, limitMs: 1_800 };
@@ -34,20 +24,6 @@ const ADMIT_EVERY_MS = 2_000;
 /** A watch that has lasted this long is restarted at once. */
 const LIVED_MS = 1_000;
 
-/** Status codes of a member that cannot answer; refusals by etcd have others. */
-const NO_ETCD: readonly grpc.status[] = [
-  grpc.status.UNAVAILABLE,
-  grpc.status.DEADLINE_EXCEEDED,
-  grpc.status.UNKNOWN,
-  grpc.status.UNIMPLEMENTED,
-  grpc.status.INTERNAL,
-  grpc.status.CANCELLED,
-];
-/** Messages of errors that concern one member only: a learner, an old version, one that lags behind. */
-const MEMBER_REFUSES = /not supported for learner|not capable|too many requests/;
-const LEASE_EXISTS = /lease already exists/;
-const NO_PERMISSION = /permission denied|user name is empty/;
-
 export interface EtcdLinkOptions extends EtcdCertificateFiles {
   /** The URLs of the etcd members, each as `http://host:port` or `https://host:port`. At least one is required. */
   readonly endpoints: readonly string[];
@@ -59,14 +35,13 @@ interface Watch {
   readonly range: KeyRange;
   /** Changes below this revision were delivered. */
   nextRevision: number;
-  member: EtcdMember;
-  call: grpc.ClientDuplexStream<WatchRequest, WatchResponse__Output>;
-  openedAt: number;
+  readonly member: EtcdMember;
+  readonly cancel: () => void;
+  readonly openedAt: number;
 }
 
 export class EtcdLink {
   readonly #post: (input: EtcdInput) => void;
-  readonly #methods: Methods = loadMethods();
   readonly #certificates: EtcdCertificates | undefined;
   readonly #members: EtcdMembers;
   readonly #watches: Map<number, Watch> = new Map();
@@ -119,7 +94,7 @@ export class EtcdLink {
         this.#watch(effect.watch, effect.range, effect.fromRevision);
         return;
       case 'unwatchEtcd':
-        this.#watches.get(effect.watch)?.call.cancel();
+        this.#watches.get(effect.watch)?.cancel();
         this.#watches.delete(effect.watch);
         return;
       default:
@@ -130,7 +105,7 @@ export class EtcdLink {
   /** Aborts all requests. */
   [Symbol.dispose](): void {
     this.#isClosed = true;
-    for (const { call } of this.#watches.values()) call.cancel();
+    for (const { cancel } of this.#watches.values()) cancel();
     this.#watches.clear();
     for (const call of this.#calls) call.cancel();
     this.#members[Symbol.dispose]();
@@ -195,9 +170,7 @@ export class EtcdLink {
     const request = { ...bytesOf(range), limit: 1, serializable: true, keysOnly: true };
     const deadline = Date.now() + INTRODUCTION_MS;
     for (const member of asked)
-      this.#unary(member.brief, deadline, this.#methods.kv.Range, request, rangeAnswer, (answer) =>
-        onEnd(member, answer),
-      );
+      this.#call(member.brief, deadline, RPC.range, request, rangeAnswer, (answer) => onEnd(member, answer));
   }
 
   #ask(question: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
@@ -206,7 +179,7 @@ export class EtcdLink {
       queueMicrotask(() => onAnswer({ kind: 'failed', reason, isRefused: true }));
       return;
     }
-    this.#members.ask(
+    this.#members.ask<EtcdAnswer>(
       patienceFor(question),
       (member, deadline, onEnd) => this.#askMember(member, question, deadline, onEnd),
       (answer) => {
@@ -224,27 +197,33 @@ export class EtcdLink {
     deadline: number,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
-    const { kv, lease } = this.#methods;
     switch (question.kind) {
       case 'grant': {
-        const request = { TTL: question.ttlSeconds, ID: question.lease };
-        this.#unary(brief, deadline, lease.LeaseGrant, request, leaseAnswer, onEnd);
+        const request = { TTL: question.ttlSeconds, ID: String(question.lease) };
+        this.#call(brief, deadline, RPC.leaseGrant, request, leaseAnswer, onEnd);
         return;
       }
       case 'keepAlive':
-        this.#keepAlive(brief, deadline, question.lease, onEnd);
+        this.#call(brief, deadline, RPC.leaseKeepAlive, { ID: String(question.lease) }, leaseAnswer, onEnd);
         return;
       case 'revoke':
-        this.#unary(brief, deadline, lease.LeaseRevoke, { ID: question.lease }, () => ({ kind: 'revoked' }), onEnd);
+        this.#call(
+          brief,
+          deadline,
+          RPC.leaseRevoke,
+          { ID: String(question.lease) },
+          () => ({ kind: 'revoked' }),
+          onEnd,
+        );
         return;
       case 'txn':
-        this.#unary(bulk, deadline, kv.Txn, txnRequest(question), txnAnswer, onEnd);
+        this.#call(bulk, deadline, RPC.txn, txnRequest(question), txnAnswer, onEnd);
         return;
       case 'range': {
         const { range, limit, revision, isPage } = question;
         // Without a sort option: etcd returns keys in order, and would otherwise sort the whole range.
         const request = { ...bytesOf(range), limit, revision: revision ?? 0 };
-        this.#unary(isPage === true ? bulk : brief, deadline, kv.Range, request, rangeAnswer, onEnd);
+        this.#call(isPage === true ? bulk : brief, deadline, RPC.range, request, rangeAnswer, onEnd);
         return;
       }
       default:
@@ -260,75 +239,42 @@ export class EtcdLink {
     return { ...failure, reason: `${failure.reason}: ${who} needs permission to ${what}` };
   }
 
-  #unary<Request, Response>(
+  #call<Path extends EtcdPath>(
     client: grpc.Client,
     deadline: number,
-    method: Method<Request, Response>,
-    request: Request,
-    read: (response: Response) => EtcdAnswer,
+    path: Path,
+    request: RequestFor<Path>,
+    read: (response: ResponseFor<Path>) => EtcdAnswer,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
-    const call = client.makeUnaryRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
-      request,
-      { deadline },
-      (error, response) => {
-        this.#calls.delete(call);
-        if (!this.#isClosed) onEnd(error !== null || response === undefined ? failureOf(error) : read(response));
-      },
-    );
-    this.#calls.add(call);
-  }
-
-  /** One message in a stream of its own, so that it is never queued. */
-  #keepAlive(client: grpc.Client, deadline: number, lease: number, onEnd: (answer: EtcdAnswer) => void): void {
-    const { LeaseKeepAlive: method } = this.#methods.lease;
-    const call = client.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize, {
-      deadline,
+    const call = callEtcd(client, path, request, { deadline }, (result) => {
+      this.#calls.delete(call);
+      if (this.#isClosed) return;
+      if (result.kind === 'answer') onEnd(read(result.response));
+      else onEnd({ kind: 'failed', reason: result.reason, isRefused: result.isRefused });
     });
     this.#calls.add(call);
-    const endOnce = (answer: EtcdAnswer): void => {
-      if (!this.#calls.delete(call)) return;
-      if (!this.#isClosed) onEnd(answer);
-      call.cancel();
-    };
-    call.on('data', (response) => endOnce(leaseAnswer(response)));
-    call.on('error', (error: grpc.ServiceError) => endOnce(failureOf(error)));
-    call.on('end', () => endOnce({ kind: 'failed', reason: 'the stream has ended', isRefused: false }));
-    call.write({ ID: lease });
   }
 
   // Watches use the current member, and continue at their last revision.
 
   #watch(watch: number, range: KeyRange, nextRevision: number): void {
-    const { Watch: method } = this.#methods.watch;
     const member = this.#members.current;
-    const call = member.bulk.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize);
-    const one: Watch = { range, nextRevision, member, call, openedAt: performance.now() };
-    this.#watches.set(watch, one);
-    const isOpen = (): boolean => this.#watches.get(watch) === one && !this.#isClosed;
-    call.on('data', (response) => {
-      if (!isOpen()) return;
-      if (response.canceled) {
-        const { compactRevision, cancelReason } = response;
-        if (compactRevision > 0 || cancelReason === '') this.#endWatch(watch, compactRevision > 0);
-        else this.#endWatch(watch, false, { kind: 'failed', reason: cancelReason, isRefused: true });
-      } else if (response.events.length > 0) {
-        const changes = eventsOf(response);
-        one.nextRevision = changes.revision + 1;
-        this.#post({ kind: 'etcdEvents', watch, ...changes });
-      }
+    const request = { ...bytesOf(range), startRevision: nextRevision };
+    const cancel = watchEtcd(member.bulk, request, {
+      onEvents: (events, revision) => {
+        one.nextRevision = revision + 1;
+        this.#post({ kind: 'etcdEvents', watch, events: eventsOf(events), revision });
+      },
+      onEnd: (end) => {
+        if (end.kind === 'interrupted') this.#onWatchBroken(watch, one);
+        else if (end.kind === 'compacted' || end.reason === '') this.#endWatch(watch, end.kind === 'compacted');
+        else this.#endWatch(watch, false, { kind: 'failed', reason: end.reason, isRefused: true });
+      },
     });
-    const onBroken = (failure?: Failure): void => {
-      if (!isOpen()) return;
-      if (failure?.isRefused === true) this.#endWatch(watch, false, failure);
-      else this.#onWatchBroken(watch, one);
-    };
-    call.on('error', (error: grpc.ServiceError) => onBroken(failureOf(error)));
-    call.on('end', () => onBroken());
-    call.write({ createRequest: { ...bytesOf(range), startRevision: nextRevision } });
+    const one: Watch = { range, nextRevision, member, cancel, openedAt: performance.now() };
+    this.#watches.get(watch)?.cancel();
+    this.#watches.set(watch, one);
   }
 
   /** A member that has just answered is used for the watch. If there is none, or watches fail at once, the core retries after a pause. */
@@ -344,7 +290,7 @@ export class EtcdLink {
 
   #endWatch(watch: number, isCompacted: boolean, refusal?: Failure): void {
     const one = this.#watches.get(watch);
-    one?.call.cancel();
+    one?.cancel();
     this.#watches.delete(watch);
     const what = one === undefined ? '' : `watch ${rangeText(one.range)}`;
     const reason = refusal === undefined ? undefined : this.#explained(refusal, what).reason;
@@ -352,25 +298,14 @@ export class EtcdLink {
   }
 
   #moveWatches(): void {
-    for (const [watch, { member, range, nextRevision, call }] of this.#watches) {
-      if (member === this.#members.current) continue;
-      this.#watch(watch, range, nextRevision);
-      call.cancel();
-    }
+    for (const [watch, { member, range, nextRevision }] of this.#watches)
+      if (member !== this.#members.current) this.#watch(watch, range, nextRevision);
   }
 }
 
 function patienceFor(question: EtcdRequest): Patience {
   if (question.kind === 'txn') return WRITE;
   return question.kind === 'range' && question.isPage === true ? PAGE : BRIEF;
-}
-
-function failureOf(error: grpc.ServiceError | null): Failure {
-  if (error === null) return { kind: 'failed', reason: 'there was no response', isRefused: false };
-  // For failed connections, the error of the system; the rest is about the library.
-  const said = /Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(error.details)?.[1] ?? error.details;
-  const reason = error.code === grpc.status.DEADLINE_EXCEEDED ? 'no response in time' : said.trim();
-  return { kind: 'failed', reason, isRefused: !NO_ETCD.includes(error.code) && !MEMBER_REFUSES.test(reason) };
 }
 
 /** Describes a request for messages. */

@@ -14,7 +14,7 @@ it('members that are closed while one is asked: no other is asked, and its answe
   const asked: ((answer: EtcdAnswer) => void)[] = [];
   const answers: EtcdAnswer[] = [];
   const ask = (): void =>
-    members.ask(
+    members.ask<EtcdAnswer>(
       { hedgeMs: 0, limitMs: 60_000 },
       (_member, _deadline, onEnd) => void asked.push(onEnd),
       (answer) => answers.push(answer),

@@ -104,7 +104,7 @@ describe('the link to a standalone etcd', () => {
     assert.match(asker.log.join(), /belongs to a different etcd cluster than the other endpoints and is ignored/);
     good.isSilent = true;
     const answer = await asker.ask();
-    assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: no response in time`);
+    assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: the attempt timed out`);
 
     using alone = await Asker.open([good, good]);
     assert.equal((await alone.ask()).kind, 'failed');

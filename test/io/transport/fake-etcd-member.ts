@@ -8,15 +8,13 @@ import {
   type status,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import type { RangeRequest__Output } from '../../../src/gen/etcdserverpb/RangeRequest.ts';
-import type { RangeResponse } from '../../../src/gen/etcdserverpb/RangeResponse.ts';
-import type { WatchRequest__Output } from '../../../src/gen/etcdserverpb/WatchRequest.ts';
-import type { WatchResponse } from '../../../src/gen/etcdserverpb/WatchResponse.ts';
+import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages.ts';
+import type { Given } from '../../../src/wire/etcd/message-codec.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
 interface WatchStream {
-  on(event: 'data', listener: (request: WatchRequest__Output) => void): void;
-  write(response: WatchResponse): void;
+  on(event: 'data', listener: (request: WatchRequest) => void): void;
+  write(response: Given<WatchResponse>): void;
 }
 
 export class FakeEtcdMember implements AsyncDisposable {
@@ -41,8 +39,10 @@ export class FakeEtcdMember implements AsyncDisposable {
       includeDirs: [`${ROOT}/proto`],
     });
     member.#server.addService(loaded['etcdserverpb.KV'] as ServiceDefinition, {
-      Range: (_call: ServerUnaryCall<RangeRequest__Output, RangeResponse>, answer: sendUnaryData<RangeResponse>) =>
-        member.#onRange(answer),
+      Range: (
+        _call: ServerUnaryCall<RangeRequest, Given<RangeResponse>>,
+        answer: sendUnaryData<Given<RangeResponse>>,
+      ) => member.#onRange(answer),
       Txn: () => undefined,
     });
     member.#server.addService(loaded['etcdserverpb.Watch'] as ServiceDefinition, {
@@ -63,10 +63,10 @@ export class FakeEtcdMember implements AsyncDisposable {
     for (const stream of this.#streams) stream.write({ events: [{ type: 'PUT', kv }] });
   }
 
-  #onRange(answer: sendUnaryData<RangeResponse>): void {
+  #onRange(answer: sendUnaryData<Given<RangeResponse>>): void {
     if (this.isSilent) return;
     if (this.refusal !== undefined) answer(this.refusal);
-    else answer(null, { header: { clusterId: this.clusterId, revision: 5 }, kvs: [], more: false });
+    else answer(null, { header: { clusterId: String(this.clusterId), revision: 5 }, kvs: [], more: false });
   }
 
   #onWatch(stream: WatchStream): void {

@@ -1,8 +1,0 @@
-// Original file: proto/etcd/auth.proto
-
-
-export interface AuthDisableRequest {
-}
-
-export interface AuthDisableRequest__Output {
-}

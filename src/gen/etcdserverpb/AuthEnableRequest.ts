@@ -1,8 +1,0 @@
-// Original file: proto/etcd/auth.proto
-
-
-export interface AuthEnableRequest {
-}
-
-export interface AuthEnableRequest__Output {
-}

@@ -1,8 +1,0 @@
-// Original file: proto/etcd/auth.proto
-
-
-export interface AuthStatusRequest {
-}
-
-export interface AuthStatusRequest__Output {
-}

@@ -1,8 +1,0 @@
-// Original file: proto/etcd/auth.proto
-
-
-export interface AuthUserListRequest {
-}
-
-export interface AuthUserListRequest__Output {
-}

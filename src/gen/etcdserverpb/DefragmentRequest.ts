@@ -1,8 +1,0 @@
-// Original file: proto/etcd/maintenance.proto
-
-
-export interface DefragmentRequest {
-}
-
-export interface DefragmentRequest__Output {
-}

@@ -1,8 +1,0 @@
-// Original file: proto/etcd/rpc.proto
-
-
-export interface WatchProgressRequest {
-}
-
-export interface WatchProgressRequest__Output {
-}

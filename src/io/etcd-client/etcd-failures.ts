@@ -1,0 +1,49 @@
+/** Classifies the errors of calls to etcd. Whether a call is retried is left to the caller. */
+import { type ServiceError, status } from '@grpc/grpc-js';
+
+/** Status codes of a member that cannot answer; refusals by etcd have others. */
+const NO_RESPONSE: readonly status[] = [
+  status.UNAVAILABLE,
+  status.DEADLINE_EXCEEDED,
+  status.UNKNOWN,
+  status.INTERNAL,
+  status.CANCELLED,
+];
+/** Messages of errors that concern one member only: a learner, an old version, one that lags behind. */
+const MEMBER_REFUSES = /not supported for learner|not capable|too many requests/;
+const NEVER_SENT = /^No connection established/;
+
+// etcd uses the same status code for several errors, so these can only be recognized by their messages.
+export const LEASE_EXISTS: RegExp = /lease already exists/;
+export const NO_LEASE: RegExp = /requested lease not found/;
+export const NO_LEADER: RegExp = /no leader/;
+export const NO_PERMISSION: RegExp = /permission denied|user name is empty/;
+export const OLD_TOKEN: RegExp = /invalid auth token|revision of auth store is old/;
+
+export interface EtcdFailure {
+  readonly kind: 'failed';
+  readonly reason: string;
+  /** etcd rejected the request, and any other member would do the same. */
+  readonly isRefused: boolean;
+  /** The request may have taken effect all the same. */
+  readonly isDoubtful?: boolean;
+  /** The endpoint does not implement the method, for example because it is not an etcd. */
+  readonly isUnsupported?: boolean;
+}
+
+/** `error` is null if the call ended with neither an error nor a response. */
+export function classifyError(error: Pick<ServiceError, 'code' | 'details'> | null): EtcdFailure {
+  if (error === null)
+    return { kind: 'failed', reason: 'the connection was closed', isRefused: false, isDoubtful: true };
+  const { code, details } = error;
+  const reason = code === status.DEADLINE_EXCEEDED ? 'the attempt timed out' : plainReason(details);
+  if (NO_RESPONSE.includes(code))
+    return { kind: 'failed', reason, isRefused: false, isDoubtful: !NEVER_SENT.test(details) };
+  if (code === status.UNIMPLEMENTED) return { kind: 'failed', reason, isRefused: false, isUnsupported: true };
+  return { kind: 'failed', reason, isRefused: !MEMBER_REFUSES.test(reason) };
+}
+
+/** For failed connections, the error of the system; the rest is about the library. */
+function plainReason(details: string): string {
+  return (/Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(details)?.[1] ?? details).trim();
+}

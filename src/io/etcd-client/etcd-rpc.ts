@@ -1,0 +1,149 @@
+/** Sends one call or watch to one member of etcd. Nothing is retried here. */
+import { type Call, type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
+import { decodeMessage, encodeMessage, type Given } from '../../wire/etcd/message-codec.ts';
+import { classifyError, type EtcdFailure, NO_LEADER } from './etcd-failures.ts';
+
+export type EtcdPath = keyof Methods;
+export type RequestFor<Path extends EtcdPath> = Given<Messages[Methods[Path]['request']]>;
+export type ResponseFor<Path extends EtcdPath> = Messages[Methods[Path]['response']];
+export type CallResult<Path extends EtcdPath> =
+  | { readonly kind: 'answer'; readonly response: ResponseFor<Path> }
+  | EtcdFailure;
+
+export const RPC = {
+  range: '/etcdserverpb.KV/Range',
+  txn: '/etcdserverpb.KV/Txn',
+  watch: '/etcdserverpb.Watch/Watch',
+  leaseGrant: '/etcdserverpb.Lease/LeaseGrant',
+  leaseKeepAlive: '/etcdserverpb.Lease/LeaseKeepAlive',
+  leaseRevoke: '/etcdserverpb.Lease/LeaseRevoke',
+  leaseTimeToLive: '/etcdserverpb.Lease/LeaseTimeToLive',
+  authenticate: '/etcdserverpb.Auth/Authenticate',
+} as const;
+
+export interface CallOptions {
+  /** In milliseconds since 1970. */
+  readonly deadline: number;
+  /** The authentication token, if the user has logged in. */
+  readonly token?: string | undefined;
+}
+
+/** Sends one request. `onEnd` is called exactly once, also if the returned call is cancelled. */
+export function callEtcd<Path extends EtcdPath>(
+  client: Client,
+  path: Path,
+  request: RequestFor<Path>,
+  { deadline, token }: CallOptions,
+  onEnd: (result: CallResult<Path>) => void,
+): Call {
+  const { encode, decode } = codecFor(path);
+  const metadata = createMetadata(token);
+  if (METHODS[path].streams === '')
+    return client.makeUnaryRequest(path, encode, decode, request, metadata, { deadline }, (error, response) =>
+      onEnd(error !== null || response === undefined ? classifyError(error) : { kind: 'answer', response }),
+    );
+  // Each lease renewal gets its own stream, so that it never waits behind an earlier one.
+  const stream = client.makeBidiStreamRequest(path, encode, decode, metadata, { deadline });
+  let isOver = false;
+  const end = (result: CallResult<Path>): void => {
+    if (isOver) return;
+    isOver = true;
+    onEnd(result);
+    stream.cancel();
+  };
+  stream.on('data', (response: ResponseFor<Path>) => end({ kind: 'answer', response }));
+  onStreamEnd(stream, end);
+  stream.write(request);
+  return stream;
+}
+
+export type WatchEnd =
+  /** The history before `revision` has been deleted. */
+  | { readonly kind: 'compacted'; readonly revision: number }
+  /** etcd rejected or cancelled the watch. The reason can be empty. */
+  | { readonly kind: 'refused'; readonly reason: string }
+  /** The member or the connection failed. A new watch can continue after the last reported revision. */
+  | { readonly kind: 'interrupted'; readonly failure: EtcdFailure };
+
+export interface WatchOptions {
+  readonly token?: string | undefined;
+  /** Makes the member end the watch when it has no leader, for example because it is cut off from the others. */
+  readonly requiresLeader?: boolean;
+  /** `revision` is the revision of the newest event. */
+  readonly onEvents: (events: readonly Event[], revision: number) => void;
+  /** Called at most once. No events follow. */
+  readonly onEnd: (end: WatchEnd) => void;
+}
+
+/** Starts a watch on a stream of its own. Returns a function that cancels it; no callback is called after that. */
+export function watchEtcd(
+  client: Client,
+  createRequest: Given<WatchCreateRequest>,
+  { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
+): () => void {
+  const { encode, decode } = codecFor(RPC.watch);
+  const metadata = createMetadata(token);
+  if (requiresLeader) metadata.set('hasleader', 'true');
+  const stream = client.makeBidiStreamRequest(RPC.watch, encode, decode, metadata);
+  let isOver = false;
+  const cancel = (): void => {
+    isOver = true;
+    stream.cancel();
+  };
+  const end = (how: WatchEnd): void => {
+    if (isOver) return;
+    cancel();
+    onEnd(how);
+  };
+  stream.on('data', ({ canceled, compactRevision, cancelReason, events }: ResponseFor<typeof RPC.watch>) => {
+    if (canceled) end(classifyCancellation(compactRevision, cancelReason));
+    else if (!isOver && events.length > 0)
+      onEvents(
+        events,
+        events.reduce((newest, { kv }) => Math.max(newest, kv?.modRevision ?? 0), 0),
+      );
+  });
+  onStreamEnd(stream, (failure) =>
+    end(failure.isRefused ? { kind: 'refused', reason: failure.reason } : { kind: 'interrupted', failure }),
+  );
+  stream.write({ createRequest });
+  return cancel;
+}
+
+function classifyCancellation(compactRevision: number, reason: string): WatchEnd {
+  if (compactRevision > 0) return { kind: 'compacted', revision: compactRevision };
+  if (NO_LEADER.test(reason)) return { kind: 'interrupted', failure: { kind: 'failed', reason, isRefused: false } };
+  return { kind: 'refused', reason };
+}
+
+/** A failed stream emits `error` and then `end`, so the listener must ignore all calls but the first. */
+function onStreamEnd<Request, Response>(
+  stream: ClientDuplexStream<Request, Response>,
+  listener: (failure: EtcdFailure) => void,
+): void {
+  stream.on('error', (error: ServiceError) => listener(classifyError(error)));
+  stream.on('end', () => listener(classifyError(null)));
+}
+
+export interface MethodCodec<Path extends EtcdPath> {
+  readonly encode: (request: RequestFor<Path>) => Buffer;
+  readonly decode: (bytes: Buffer) => ResponseFor<Path>;
+}
+
+export function codecFor<Path extends EtcdPath>(path: Path): MethodCodec<Path> {
+  const { request, response } = METHODS[path];
+  return {
+    encode: (message) => {
+      const bytes = encodeMessage(request, message as never);
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    },
+    decode: (bytes) => decodeMessage(response, bytes) as ResponseFor<Path>,
+  };
+}
+
+function createMetadata(token: string | undefined): Metadata {
+  const metadata = new Metadata();
+  if (token !== undefined) metadata.set('token', token);
+  return metadata;
+}
