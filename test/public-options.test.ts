@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OPTION_KEYS, optionMeta } from '../src/config/option-table.ts';
-import { PROGRAM_OPTIONS } from '../src/config/program-options.ts';
+import { PROGRAM_OPTIONS } from '../src/config/options/program.ts';
 import { type PublicOption, readPublicOptions } from './tools/public-options.ts';
 
 const options: readonly PublicOption[] = readPublicOptions();

@@ -1,7 +1,7 @@
 /** The log of the program on stderr, as JSON or text. */
 import { type DestinationStream, destination, type Logger as Pino, pino } from 'pino';
 import type { Writable } from 'node:stream';
-import type { LogFormat } from '../../src/config/option-table.ts';
+import type { LogFormat } from '../../src/config/options/monitoring.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
 import { printable, printableJson } from '../../src/model/text/printed-text.ts';
 

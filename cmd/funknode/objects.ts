@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DUMP_FILE, OBJECT_PREFIX } from '../../src/config/program-options.ts';
+import { DUMP_FILE, OBJECT_PREFIX } from '../../src/config/options/program.ts';
 import type { FunkNode } from '../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurably } from '../../src/io/storage/durable-files.ts';
 import type { Log } from './logging.ts';

@@ -11,7 +11,7 @@ import {
   optionName,
   readOption,
 } from '../../src/config/option-table.ts';
-import type { ProgramValues } from '../../src/config/program-options.ts';
+import type { ProgramValues } from '../../src/config/options/program.ts';
 import { type GivenFlag, SPELLINGS } from './arguments.ts';
 import { readSettingsFile } from './settings-file.ts';
 

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeConfig } from './node-config.ts';
 import { type IpNetwork, isHostIn } from '../wire/memberlist/network.ts';
 import { ConfigError } from './config-error.ts';
-import { standingOn } from './endpoint-config.ts';
+import { standingOn } from './options/endpoints.ts';
 import {
   candidates,
   chooseInterface,

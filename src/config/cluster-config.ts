@@ -11,7 +11,7 @@ import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig } from '../core/sharding/config.ts';
-import { declaredVotersMin, foundersOf } from './founding-options.ts';
+import { declaredVotersMin, foundersOf } from './options/founding.ts';
 import { readGossipKeys } from './gossip-keys.ts';
 import { mayRunStandIns } from './stand-in-config.ts';
 

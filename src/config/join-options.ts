@@ -2,8 +2,7 @@
 import { isLocalHost, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
 import { shellWord } from '../model/text/printed-text.ts';
-
-const DEFAULT_CLUSTER_NAME = 'clusterfunk';
+import { DEFAULT_CLUSTER_NAME } from './options/cluster.ts';
 
 export interface JoinOptions {
   /** The options of `funknode`, to paste. */

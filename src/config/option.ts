@@ -1,7 +1,13 @@
 /** What one row of the option table says, and makers for the usual kinds of rows, which write bounds and default only once. */
+import type { Endpoint } from '../model/endpoint.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import { duration, toggle, whole } from './option-values.ts';
 import type { Schema } from './schema.ts';
+
+/** Milliseconds, or a duration string such as `'150ms'`, `'2s'` or `'5m'`. */
+export type DurationOption = number | string;
+/** `'host:port'`, or an object with both parts. */
+export type EndpointOption = string | Endpoint;
 
 /** Another spelling. Without `gives` it takes the option's own values; with it, it is a switch that stands for one of them. */
 export interface OptionAlias {

@@ -1,7 +1,7 @@
 /** Which nodes may run stand-ins (`node/stand-ins.ts`), and the settings of a stand-in. */
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { TAG_STAND_IN } from '../model/tags.ts';
-import { declaredVotersMin } from './founding-options.ts';
+import { declaredVotersMin } from './options/founding.ts';
 import type { EndpointConfig, NodeConfig } from './node-config.ts';
 
 /** Stand-ins end with a shrink, so they need a cluster that may shrink. A directory that the user named has no known siblings. */

@@ -17,7 +17,7 @@ import { type ReloadReport, withProblems } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
 import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
-import { standingOn } from '../config/endpoint-config.ts';
+import { standingOn } from '../config/options/endpoints.ts';
 import { type HostInterface, isLoopback } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
 import { createCore } from './create-core.ts';

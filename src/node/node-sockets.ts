@@ -1,7 +1,7 @@
 /** The sockets of a node for its peers. The servers need a running core, and are opened later. */
 import type { Socket } from 'node:net';
 import { ConfigError } from '../config/config-error.ts';
-import type { EtcdConfig } from '../config/etcd-options.ts';
+import type { EtcdConfig } from '../config/options/etcd.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { ClusterInput } from '../core/cluster/messages.ts';
 import type { EtcdInput } from '../core/etcd-backend/messages.ts';

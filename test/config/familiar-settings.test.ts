@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
-import { foundersOf } from '../../src/config/founding-options.ts';
+import { foundersOf } from '../../src/config/options/founding.ts';
 import { programOption } from '../../cmd/funknode/settings.ts';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';

@@ -15,7 +15,7 @@ import {
 } from '../../../src/offline.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
-import { PROGRAM_OPTIONS } from '../../../src/config/program-options.ts';
+import { PROGRAM_OPTIONS } from '../../../src/config/options/program.ts';
 import { Refusal } from '../../../src/config/schema.ts';
 import { readUserFile } from '../../../src/io/user-file.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EtcdConfig } from '../../../src/config/etcd-options.ts';
+import type { EtcdConfig } from '../../../src/config/options/etcd.ts';
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import { FunkNode } from '../../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';

@@ -1,7 +1,9 @@
-/** Checks of the tags that users set: reserved names and size. */
-import { formatEndpoint } from '../model/endpoint.ts';
+/** The tags that users set, and the checks for reserved names and total size. */
+import { serfConfig } from '../../core/serf/config.ts';
+import { formatEndpoint } from '../../model/endpoint.ts';
 import {
   TAG_CLUSTER_ID,
+  TAG_DATA_ID,
   TAG_EP_CLIENT,
   TAG_EP_HTTP,
   TAG_EP_LIVENESS,
@@ -10,12 +12,34 @@ import {
   TAG_EP_SERF,
   TAG_ROLE,
   TAG_SERVICE_NAME,
-  TAG_DATA_ID,
-} from '../model/tags.ts';
-import type { EndpointName, NodeConfig } from './node-config.ts';
-import { serfConfig } from '../core/serf/config.ts';
-import { checkTags } from '../wire/serf/tag-set.ts';
-import type { OptionKey } from './option-table.ts';
+} from '../../model/tags.ts';
+import { checkTags } from '../../wire/serf/tag-set.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey } from '../option-table.ts';
+import { tagMap } from '../option-values.ts';
+import { option, type OptionTable } from '../option.ts';
+import type { EndpointName } from './endpoints.ts';
+
+export interface TagOptions {
+  /** The tags that this node publishes by gossip, as an object or as `key=value` strings. Default: none. */
+  readonly tag?: Readonly<Record<string, string>> | readonly string[] | undefined;
+}
+
+export interface TagValues {
+  readonly tag: ReadonlyMap<string, string>;
+}
+
+export const TAG_OPTIONS: OptionTable<TagValues> = {
+  tag: option(tagMap().default(new Map()), {
+    group: 'Cluster',
+    text: 'tag to publish through gossip, such as zone=a',
+    expected: 'key=value',
+    valueName: 'key=value',
+    fallback: 'none',
+    isRepeatable: true,
+    aliases: [{ name: 'labels' }],
+  }),
+};
 
 const ENDPOINT_TAGS: Readonly<Record<EndpointName, string>> = {
   serf: TAG_EP_SERF,

@@ -1,7 +1,6 @@
-/** Options about when a node has shards, and about the application beside it. */
-import { countOption, durationOption, option, type OptionTable, switchOption } from './option.ts';
-import type { DurationOption } from './node-options.ts';
-import { matching } from './option-values.ts';
+/** The options that describe the application that runs with a node: its health check and its deployment. */
+import { matching } from '../option-values.ts';
+import { countOption, durationOption, type DurationOption, option, type OptionTable } from '../option.ts';
 
 export interface ApplicationValues {
   /** `http://…`, `https://…`, `heartbeat`, or a command. */
@@ -77,28 +76,5 @@ export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   healthzLease: durationOption([0, 86_400_000], 0, {
     group: 'Monitoring',
     text: 'make /healthz fail when this node has had no lease for this long, so that a supervisor restarts it; 0ms disables this',
-  }),
-};
-
-export interface ShardValues {
-  readonly noShards: boolean;
-  readonly ackTimeout: number;
-  readonly flapHold: number;
-  readonly restartGrace: number;
-}
-
-export const SHARD_OPTIONS: OptionTable<ShardValues> = {
-  noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
-  ackTimeout: durationOption([50, 60_000], 500, {
-    group: 'Shards',
-    text: 'how long a node may take to release shards that are moving away; if it takes longer, it loses its lease and all its shards',
-  }),
-  flapHold: durationOption([0, 600_000], 5_000, {
-    group: 'Shards',
-    text: 'how long a node gets no shards after failing twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
-  }),
-  restartGrace: durationOption([0, 600_000], 0, {
-    group: 'Shards',
-    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart moves none; requests for them wait meanwhile. With 0ms, other nodes take over before it stops",
   }),
 };

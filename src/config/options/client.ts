@@ -1,7 +1,40 @@
 /** Options for clients of etcd: where they connect, and how much they may keep. The names that etcd and Easegress have for them are taken as well. */
-import type { Endpoint } from '../model/endpoint.ts';
-import { durationOption, type Option, option, type OptionTable } from './option.ts';
-import { advertisedEndpoint, bindEndpoint, whole } from './option-values.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
+import { KV_BYTES_MAX } from '../../wire/kv/limits.ts';
+import type { NodeConfig } from '../node-config.ts';
+import { advertisedEndpoint, bindEndpoint, whole } from '../option-values.ts';
+import {
+  durationOption,
+  type DurationOption,
+  type EndpointOption,
+  type Option,
+  option,
+  type OptionTable,
+} from '../option.ts';
+import { DEFAULT_PORTS } from './endpoints.ts';
+
+export interface ClientOptions {
+  /**
+   * The listen address for etcd clients and recipes, as `host:port` or `:port`. Default: the address of `interface`,
+   * with port 2379, or any free port if that one is in use.
+   */
+  readonly clientEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the etcd client endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * container. Default: the listen address.
+   */
+  readonly clientEndpointAdvertise?: EndpointOption | undefined;
+  /**
+   * The limit for the total size of keys and values, in bytes. Writes beyond it are rejected. Default: 0, which means
+   * the store's maximum of 512 MiB.
+   */
+  readonly quotaBackendBytes?: number | undefined;
+  /**
+   * How long a key-value request waits for a leader before it fails. In milliseconds or as a duration string, from 100
+   * ms to 10 min. Default: 4 s.
+   */
+  readonly clusterRequestTimeout?: DurationOption | undefined;
+}
 
 export interface ClientValues {
   readonly clientEndpoint: Endpoint | undefined;
@@ -16,7 +49,7 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   clientEndpoint: endpointOption(bindEndpoint().optional(), {
     text: 'listen address for etcd clients (gRPC, and JSON over HTTP)',
     expected: 'host:port or :port, or one URL http://host:port',
-    fallback: 'port 2379 on the interface, or any free port',
+    fallback: `port ${DEFAULT_PORTS.client} on the interface, or any free port`,
     alias: 'listen-client-urls',
   }),
   clientEndpointAdvertise: endpointOption(advertisedEndpoint().optional(), {
@@ -43,4 +76,9 @@ function endpointOption(
   { alias, ...described }: Readonly<Record<'text' | 'expected' | 'fallback' | 'alias', string>>,
 ): Option<Endpoint | undefined> {
   return option(schema, { group: 'Endpoints', valueName: 'host:port', aliases: [{ name: alias }], ...described });
+}
+
+export function quotaWarning({ quotaBackendBytes: quota }: NodeConfig): string | undefined {
+  if (quota <= KV_BYTES_MAX) return undefined;
+  return `the quota for keys and values is ${quota} bytes, but the store holds at most ${KV_BYTES_MAX}`;
 }

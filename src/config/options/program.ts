@@ -1,7 +1,7 @@
 /** Options of the program `funknode`, which the library does not have: files around the node, and what happens once at a start. */
-import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from './option.ts';
-import { duration, paths, pathOrNone } from './option-values.ts';
-import { Refusal, Schema } from './schema.ts';
+import { duration, pathOrNone, paths } from '../option-values.ts';
+import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from '../option.ts';
+import { Refusal, Schema } from '../schema.ts';
 
 export interface ProgramValues {
   readonly forceNewCluster: boolean;

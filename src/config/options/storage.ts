@@ -1,6 +1,19 @@
 /** Where a node keeps its data. */
-import { option, type OptionTable, switchOption } from './option.ts';
-import { matching, pathOrNone } from './option-values.ts';
+import type { OptionKey } from '../option-table.ts';
+import { matching, pathOrNone } from '../option-values.ts';
+import { option, type OptionTable, switchOption } from '../option.ts';
+
+export interface StorageOptions {
+  /**
+   * The directory for the Raft log, snapshots and the node id. Default: a directory under the user's state directory
+   * that no running node uses.
+   */
+  readonly dataDir?: string | undefined;
+  /** The directory for the Raft log of a new node, such as one on a faster disk. Default: inside the data directory. */
+  readonly walDir?: string | undefined;
+  /** Writes nothing to disk, so the node has no data after a restart. Default: false. */
+  readonly inMemory?: boolean | undefined;
+}
 
 export interface StorageValues {
   /** Undefined: `<dataRoot>/funknode/<clusterName>/<n>`, the first that no running node has locked. */
@@ -32,3 +45,8 @@ export const STORAGE_OPTIONS: OptionTable<StorageValues> = {
     text: 'write nothing to disk; after a restart, the node is a new member',
   }),
 };
+
+export function storageProblems({ inMemory, dataDir }: StorageValues, placeOf: (key: OptionKey) => string): string[] {
+  if (!inMemory || dataDir === undefined) return [];
+  return [`${placeOf('inMemory')} and ${placeOf('dataDir')}: use one or the other, not both`];
+}

@@ -1,8 +1,31 @@
 /** Options of a standalone etcd that takes the place of Raft. */
-import type { NodeConfig } from './node-config.ts';
-import { durationOption, type Option, option, type OptionTable } from './option.ts';
-import type { OptionKey, OptionValues } from './option-table.ts';
-import { httpAddresses, matching } from './option-values.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey, OptionValues } from '../option-table.ts';
+import { httpAddresses, matching } from '../option-values.ts';
+import { durationOption, type DurationOption, type Option, option, type OptionTable } from '../option.ts';
+
+export interface EtcdOptions {
+  /**
+   * The URLs of an external etcd that elects the leader and stores the shard map, each as `http://host:port` or
+   * `https://host:port`. Default: none, and the nodes run Raft themselves.
+   */
+  readonly etcdEndpoints?: string | readonly string[] | undefined;
+  /** The prefix of all keys that the cluster writes to the external etcd. Default: `/funknode/<clusterName>`. */
+  readonly etcdPrefix?: string | undefined;
+  /**
+   * The TTL of the leader's lease in the external etcd, which must be a whole number of seconds. In milliseconds or as
+   * a duration string, from 2 s to 1 min. Default: 3 s.
+   */
+  readonly etcdLease?: DurationOption | undefined;
+  /**
+   * The PEM file with the CA certificates that verify the external etcd. Default: the CAs of the system and of Node.js.
+   */
+  readonly etcdCaFile?: string | undefined;
+  /** The PEM file with the client certificate to present to the external etcd. Default: none. */
+  readonly etcdCertFile?: string | undefined;
+  /** The PEM file with the private key for `etcdCertFile`. Default: none. */
+  readonly etcdKeyFile?: string | undefined;
+}
 
 export interface EtcdValues {
   /** Empty: the nodes run Raft themselves. */

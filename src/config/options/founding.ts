@@ -1,22 +1,34 @@
-/** Options that declare the size of a cluster, and name the nodes that create it together as etcd and Easegress do. */
-import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
-import type { NodeId } from '../model/ids.ts';
-import { isLoopback } from './host-interface.ts';
-import type { NodeConfig, NodeOptions } from './node-config.ts';
-import { option, type OptionTable, switchOption } from './option.ts';
-import type { OptionKey, OptionValues } from './option-table.ts';
-import { choice, namedUrls, whole } from './option-values.ts';
+/** The options with which a node finds or creates its cluster. Those that list the founders follow etcd and Easegress. */
+import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
+import type { NodeId } from '../../model/ids.ts';
+import { isLoopback } from '../host-interface.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
+import { choice, joinAddresses, namedUrls, whole } from '../option-values.ts';
+import { option, type OptionTable, switchOption } from '../option.ts';
 
 export interface FoundingValues {
+  readonly zeroconf: boolean;
+  /** As `resolveJoin` takes them. */
+  readonly join: readonly string[];
   /** The URL of the Raft endpoint of each founder, by its node id; empty when none is named. */
   readonly initialCluster: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
   readonly useStandaloneEtcd: boolean;
   readonly minVoters: number | undefined;
+  readonly bootstrap: boolean;
+  readonly bootstrapExpect: number | undefined;
 }
 
 /** Options of the library for {@link FoundingValues}. */
 export interface FoundingOptions {
+  /** Finds the cluster by mDNS, or creates one with the nodes that it finds. Default: false. */
+  readonly zeroconf?: boolean | undefined;
+  /**
+   * The nodes through which to join the cluster. Each is `host`, `host:port`, the name of an SRV record, or the
+   * `http://host:port` URL of a Raft endpoint. Default: none.
+   */
+  readonly join?: string | readonly string[] | undefined;
   /**
    * The nodes that create the cluster, with the URLs of their Raft endpoints: `{ n1: 'http://10.0.0.1:2380' }`, or a text `n1=http://10.0.0.1:2380,…`. Each
    * node gets the same list. More than half of them create the cluster as soon as they see each other. Default: none.
@@ -31,6 +43,16 @@ export interface FoundingOptions {
    * with `bootstrapExpect` or `initialCluster` (or their size, if it is smaller), otherwise no minimum.
    */
   readonly minVoters?: number | undefined;
+  /**
+   * Creates a new cluster. Set it only for the first start of one node: a node that lost its data would create a second
+   * cluster. Default: false.
+   */
+  readonly bootstrap?: boolean | undefined;
+  /**
+   * Creates a new cluster once this many nodes without a cluster see each other. Set it to the number of voters, on
+   * each of them. Default: none.
+   */
+  readonly bootstrapExpect?: number | undefined;
 }
 
 const NODE_ID = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
@@ -39,6 +61,20 @@ const VOTERS_MAX = 7;
 const IMPLIED_VOTERS_MIN = 3;
 
 export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
+  zeroconf: switchOption(false, {
+    group: 'Discovery',
+    text: 'find the cluster by mDNS, or create it with the nodes found',
+    aliases: [{ name: 'zero-conf' }],
+  }),
+  join: option(joinAddresses().default([]), {
+    group: 'Discovery',
+    text: 'join the cluster through these nodes: host:port, a DNS name with one or more addresses, an SRV name, or http://host:port of a Raft endpoint',
+    expected: 'host, host:port, _service._proto.name or http://host:port, or a comma-separated list',
+    valueName: 'host:port',
+    fallback: 'none',
+    isRepeatable: true,
+    aliases: [{ name: 'serf-join-address' }, { name: 'primary-listen-peer-urls' }],
+  }),
   initialCluster: option(namedUrls(NODE_ID).default(new Map()), {
     group: 'Discovery',
     text: 'IDs and Raft endpoint URLs of the nodes that create the cluster; use the same list on each. A majority of them creates the cluster, and all other nodes join when they start. During the first minute, only these nodes become voters',
@@ -66,6 +102,18 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
     group: 'Standalone etcd',
     text: 'treat the --join URLs as those of a standalone etcd, instead of using --etcd-endpoints',
     isAdvanced: true,
+  }),
+  bootstrap: switchOption(false, {
+    group: 'Discovery',
+    text: 'create a new cluster. Use it only for the first start of one node, then remove it: if the node lost its disk, it would create a second cluster',
+    aliases: [{ name: 'raft-bootstrap' }],
+  }),
+  bootstrapExpect: option(whole(1, 1000).optional(), {
+    group: 'Discovery',
+    text: 'create a new cluster once this many nodes without a cluster see each other. Set it to the total number of voters, no fewer, on every node',
+    expected: 'a whole number from 1 to 1000',
+    valueName: 'count',
+    fallback: 'not set',
   }),
 };
 
@@ -119,6 +167,23 @@ export function declaredVotersMin(config: NodeConfig): number | undefined {
   if (config.kind !== 'voter' || config.etcd !== undefined) return undefined;
   const size = config.bootstrapExpect ?? config.initialCluster.size;
   return config.minVoters ?? (size === 0 ? undefined : Math.min(IMPLIED_VOTERS_MIN, size, config.voters));
+}
+
+export function bootstrapProblems(
+  config: NodeConfig,
+  values: OptionValues,
+  placeOf: (key: OptionKey) => string,
+): string[] {
+  const problems: string[] = [];
+  if (config.bootstrap && config.bootstrapExpect !== undefined) {
+    problems.push(`${placeOf('bootstrap')} and ${placeOf('bootstrapExpect')}: use one or the other, not both`);
+  }
+  for (const key of ['bootstrap', 'bootstrapExpect'] as const) {
+    if (config.kind !== 'voter' && values[key]) {
+      problems.push(`${placeOf(key)}: only a voter can create a cluster, and ${placeOf('role')} is ${config.kind}`);
+    }
+  }
+  return problems;
 }
 
 export function foundingProblems(

@@ -1,6 +1,16 @@
 /** Options about who may do what. */
-import { option, type OptionTable } from './option.ts';
-import { hostNames, matching } from './option-values.ts';
+import { hostNames, matching } from '../option-values.ts';
+import { option, type OptionTable } from '../option.ts';
+
+export interface AccessOptions {
+  /**
+   * The file for the audit log. When authentication is enforced, it has one line of JSON for each denied request and
+   * each request that changes the cluster, its nodes or its users. Default: the node's log.
+   */
+  readonly auditFile?: string | undefined;
+  /** Public host names under which browsers may open the console without TLS, such as a proxy's name. Default: none. */
+  readonly consoleName?: string | readonly string[] | undefined;
+}
 
 export interface AccessValues {
   readonly auditFile: string | undefined;

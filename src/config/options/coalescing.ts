@@ -1,6 +1,29 @@
 /** Options that batch events for handler scripts and clients of the Serf agent RPC, as a Serf agent does: serf-wire.md 19.2. */
-import type { AgentTiming } from '../model/agent-event.ts';
-import { durationOption, type Option, type OptionTable } from './option.ts';
+import type { AgentTiming } from '../../model/agent-event.ts';
+import { durationOption, type DurationOption, type Option, type OptionTable } from '../option.ts';
+
+export interface CoalescingOptions {
+  /**
+   * The longest time for which member events are batched for event handlers and RPC clients; 0 disables batching. In
+   * milliseconds or as a duration string, from 0 ms to 1 h. Default: 3 s.
+   */
+  readonly coalescePeriod?: DurationOption | undefined;
+  /**
+   * How long after the last member event a batch is delivered early; 0 disables batching. In milliseconds or as a
+   * duration string, from 0 ms to 1 h. Default: 1 s.
+   */
+  readonly quiescentPeriod?: DurationOption | undefined;
+  /**
+   * The longest time for which user events that allow coalescing are batched; 0 disables batching. In milliseconds or
+   * as a duration string, from 0 ms to 1 h. Default: 3 s.
+   */
+  readonly userCoalescePeriod?: DurationOption | undefined;
+  /**
+   * How long after the last such user event a batch is delivered early; 0 disables batching. In milliseconds or as a
+   * duration string, from 0 ms to 1 h. Default: 1 s.
+   */
+  readonly userQuiescentPeriod?: DurationOption | undefined;
+}
 
 /** serf: CoalescePeriod, QuiescentPeriod, UserCoalescePeriod, UserQuiescentPeriod; milliseconds. */
 export interface CoalescingValues {

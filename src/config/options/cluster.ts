@@ -1,0 +1,202 @@
+/** The options that name a node and its cluster, and that configure Raft. */
+import type { RaftProfile } from '../../core/raft/config.ts';
+import type { NodeId } from '../../model/ids.ts';
+import type { NodeKind } from '../../model/node-state.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey, OptionValues } from '../option-table.ts';
+import { choice, matching, whole } from '../option-values.ts';
+import { option, type OptionTable, switchOption } from '../option.ts';
+import type { Schema } from '../schema.ts';
+import { idPrefixOf } from '../service-node.ts';
+
+export interface ClusterOptions {
+  /** The name of the cluster. Nodes with different cluster names do not join each other. Default: `clusterfunk`. */
+  readonly clusterName?: string | undefined;
+  /**
+   * The unique name of this node: at most 64 letters, digits, `-`, `.` and `_`. Default: 16 random hex digits, which
+   * are saved in the data directory.
+   */
+  readonly nodeId?: string | undefined;
+  /**
+   * A `voter` (or `primary`) can vote in Raft, a `non-voter` (or `secondary`) follows the log without voting, and a
+   * `non-member` (or `client`) only gossips and owns no shards. Default: `voter`.
+   */
+  readonly role?: NodeKind | 'primary' | 'secondary' | 'client' | undefined;
+  /**
+   * Makes this a gossip-only node that publishes the endpoints of the named service. It is a `non-member`, its random
+   * id starts with `svc_`, and it opens no Raft or liveness endpoint. Default: none.
+   */
+  readonly serviceName?: string | undefined;
+  /**
+   * The address or name of the network interface for all sockets and for mDNS. Default: the interface of the default
+   * route.
+   */
+  readonly interface?: string | undefined;
+  /**
+   * Promotes joining nodes to voters as needed, and lets spare nodes take over the votes of nodes that stop. Default:
+   * true.
+   */
+  readonly autoJoin?: boolean | undefined;
+  /** The number of voters to maintain: 1, 3, 5 or 7. Three tolerate one failure, five tolerate two. Default: 5. */
+  readonly voters?: number | undefined;
+  /**
+   * The preference for this node as the leader, from -100 to 100. A leader transfers leadership to a healthy voter with
+   * a higher priority. Default: 0.
+   */
+  readonly leaderPriority?: number | undefined;
+  /**
+   * The timing of heartbeats and elections, which is fixed when the cluster is created. `fast` elects a leader within
+   * half a second; `steady` suits busy hosts and distant sites. Default: `fast`.
+   */
+  readonly raftProfile?: 'fast' | 'steady' | undefined;
+  /**
+   * Lets the leader serve key-value reads under its lease, without contacting the other voters. Requires
+   * `hostsNeverSuspend`. Default: false.
+   */
+  readonly leaseReads?: boolean | undefined;
+  /**
+   * Confirms that no machine of the cluster is ever suspended. If one is, `leaseReads` can return stale data. Default:
+   * false.
+   */
+  readonly hostsNeverSuspend?: boolean | undefined;
+}
+
+export interface ClusterValues {
+  readonly clusterName: string;
+  /** Undefined: the one in the data directory, or 16 random hex digits kept there. */
+  readonly nodeId: NodeId | undefined;
+  readonly role: NodeKind;
+  /** The value of the tag `meta.serviceName`; undefined: the cluster name. */
+  readonly serviceName: string | undefined;
+  readonly interface: string | undefined;
+  readonly autoJoin: boolean;
+  readonly voters: number;
+  readonly leaderPriority: number;
+  readonly raftProfile: RaftProfile;
+  readonly leaseReads: boolean;
+  readonly hostsNeverSuspend: boolean;
+}
+
+export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
+const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
+/** Cluster name, kind and node id share one DNS label of 63 bytes in mDNS: `<cluster>_<kind>_<id>`. */
+const NAMES_BYTES_MAX = 57;
+
+export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
+  clusterName: option(matching(NAME).default(DEFAULT_CLUSTER_NAME), {
+    group: 'Cluster',
+    text: 'name of the cluster; nodes with a different cluster name cannot join',
+    expected: 'a name of letters, digits, "-", "." and "_"',
+    valueName: 'name',
+    fallback: DEFAULT_CLUSTER_NAME,
+    aliases: [{ name: 'initial-cluster-token' }],
+  }),
+  nodeId: option((matching(NAME) as Schema<NodeId>).optional(), {
+    group: 'Cluster',
+    text: 'unique name of this node',
+    expected: 'a name of at most 64 letters, digits, "-", "." and "_"',
+    valueName: 'id',
+    fallback: '16 random hex digits, kept with the data',
+    aliases: [{ name: 'name' }],
+  }),
+  role: option(
+    choice(['voter', 'non-voter', 'non-member'], {
+      primary: 'voter',
+      secondary: 'non-voter',
+      client: 'non-member',
+      writer: 'voter',
+      reader: 'non-voter',
+    }).default('voter'),
+    {
+      group: 'Cluster',
+      text: 'a voter votes in Raft; a non-voter replicates the Raft log without voting; a non-member only gossips',
+      expected: 'voter (primary), non-voter (secondary) or non-member (client)',
+      valueName: 'role',
+      fallback: 'voter',
+      aliases: [
+        { name: 'cluster-role' },
+        { name: 'primary', gives: 'voter' },
+        { name: 'secondary', gives: 'non-voter' },
+        { name: 'non-voting', gives: 'non-voter' },
+        { name: 'non-member', gives: 'non-member' },
+      ],
+    },
+  ),
+  serviceName: option(matching(NAME).optional(), {
+    group: 'Cluster',
+    text: 'run as a gossip-only non-member that publishes endpoints under this service name',
+    expected: 'a name of letters, digits, "-", "." and "_"',
+    valueName: 'name',
+    fallback: 'the cluster name',
+  }),
+  interface: option(matching(/^\S+$/).optional(), {
+    group: 'Cluster',
+    text: 'address or network interface to use for all sockets and for mDNS',
+    expected: 'an address or an interface of this machine',
+    valueName: 'address',
+    fallback: 'the interface of the default route, otherwise the first one that is not a container bridge',
+  }),
+  autoJoin: switchOption(true, {
+    group: 'Cluster',
+    text: 'promote joining nodes to voters as needed, and replace stopped voters with spare nodes',
+  }),
+  voters: option(
+    whole(1, 7)
+      .refine((count) => count % 2 === 1)
+      .default(5),
+    {
+      group: 'Cluster',
+      text: 'target number of voters: 3 tolerate one failure, 5 tolerate two, and 7 tolerate three',
+      expected: '1, 3, 5 or 7',
+      valueName: 'count',
+      fallback: '5',
+    },
+  ),
+  leaderPriority: option(whole(-100, 100).default(0), {
+    group: 'Cluster',
+    text: 'leadership priority of this node; a healthy voter with a higher priority takes over as leader',
+    expected: 'a whole number from -100 to 100',
+    valueName: 'number',
+    fallback: '0',
+  }),
+  raftProfile: option(choice(['fast', 'steady']).default('fast'), {
+    group: 'Cluster',
+    text: 'Raft timing: fast elects a new leader within half a second; steady suits busy or shared hosts and distant sites. Fixed when the cluster is created',
+    expected: 'fast or steady',
+    valueName: 'profile',
+    fallback: 'fast',
+  }),
+  leaseReads: switchOption(false, {
+    group: 'Cluster',
+    text: 'let the leader serve key-value reads under its lease, without contacting the other voters; requires --hosts-never-suspend',
+  }),
+  hostsNeverSuspend: switchOption(false, {
+    group: 'Cluster',
+    text: 'confirm that no host in the cluster is ever suspended, as virtual machines can be; otherwise --lease-reads may return stale data',
+  }),
+};
+
+export function clusterProblems(
+  config: NodeConfig,
+  values: OptionValues,
+  placeOf: (key: OptionKey) => string,
+): string[] {
+  const problems: string[] = [];
+  const randomId = idPrefixOf(config) + '0'.repeat(16);
+  const names = Buffer.byteLength(config.clusterName) + Buffer.byteLength(config.nodeId ?? randomId);
+  if (names > NAMES_BYTES_MAX) {
+    const id =
+      config.nodeId === undefined ? `a random node id (${randomId.length})` : `${placeOf('nodeId')} "${config.nodeId}"`;
+    problems.push(
+      `${placeOf('clusterName')} "${config.clusterName}" and ${id} have ${names} bytes together; ` +
+        `at most ${NAMES_BYTES_MAX} fit into one mDNS name`,
+    );
+  }
+  if (values.leaseReads && !values.hostsNeverSuspend) {
+    problems.push(
+      `${placeOf('leaseReads')}: requires ${placeOf('hostsNeverSuspend')}, since a leader whose machine was suspended ` +
+        'would serve stale data under an expired lease',
+    );
+  }
+  return problems;
+}

@@ -1,0 +1,208 @@
+/** Listen and advertised addresses of the endpoints, and how they follow the interface of the node. */
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { HostInterface } from '../host-interface.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey } from '../option-table.ts';
+import { advertisedEndpoint, bindEndpoint, GOSSIP_PORT } from '../option-values.ts';
+import { type EndpointOption, type Option, option, type OptionTable } from '../option.ts';
+
+export type EndpointName = 'serf' | 'raft' | 'management' | 'liveness' | 'http' | 'client';
+
+/** Listen address of an endpoint, and the address that other nodes use. */
+export interface EndpointConfig {
+  readonly bind: Endpoint;
+  /** Whether an option sets the port. If it is in use, the start fails; a default port is replaced by any free one. */
+  readonly isPortSet: boolean;
+  /** Port 0: that of the listen address. */
+  readonly advertise: Endpoint;
+  /** Which of the two hosts are the address of the interface, and change with it. */
+  readonly follows?: { readonly bind: boolean; readonly advertise: boolean };
+}
+
+export interface EndpointOptions {
+  /**
+   * The listen address for gossip over UDP and TCP, as `host:port` or `:port`. Default: the address of `interface`,
+   * with port 7946, or any free port if that one is in use.
+   */
+  readonly serfEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the gossip endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * container. Default: the listen address.
+   */
+  readonly serfEndpointAdvertise?: EndpointOption | undefined;
+  /**
+   * The listen address for Raft and shard leases, as `host:port` or `:port`. Default: the address of `interface`, with
+   * port 7947, or any free port if that one is in use.
+   */
+  readonly raftEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the Raft endpoint, as `host:port` or `host`. Set it behind NAT or in a container.
+   * Default: the listen address.
+   */
+  readonly raftEndpointAdvertise?: EndpointOption | undefined;
+  /**
+   * The listen address for `funkctl` and other management clients, as `host:port` or `:port`. Default: the address of
+   * `interface`, with port 7948, or any free port if that one is in use.
+   */
+  readonly managementEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the management endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * container. Default: the listen address.
+   */
+  readonly managementEndpointAdvertise?: EndpointOption | undefined;
+  /**
+   * The listen address for liveness pings over UDP, as `host:port` or `:port`. Default: the address of `interface`,
+   * with port 7949, or any free port if that one is in use.
+   */
+  readonly livenessEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the liveness endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * container. Default: the listen address.
+   */
+  readonly livenessEndpointAdvertise?: EndpointOption | undefined;
+  /**
+   * The listen address for metrics, health checks and the console, as `host:port` or `:port`. Default: the address of
+   * `interface`, with port 7950, or any free port if that one is in use.
+   */
+  readonly httpEndpoint?: EndpointOption | undefined;
+  /**
+   * The address at which others reach the HTTP endpoint, as `host:port` or `host`. Set it behind NAT or in a container.
+   * Default: the listen address.
+   */
+  readonly httpEndpointAdvertise?: EndpointOption | undefined;
+}
+
+export interface EndpointValues {
+  readonly serfEndpoint: Endpoint | undefined;
+  readonly serfEndpointAdvertise: Endpoint | undefined;
+  readonly raftEndpoint: Endpoint | undefined;
+  readonly raftEndpointAdvertise: Endpoint | undefined;
+  readonly managementEndpoint: Endpoint | undefined;
+  readonly managementEndpointAdvertise: Endpoint | undefined;
+  readonly livenessEndpoint: Endpoint | undefined;
+  readonly livenessEndpointAdvertise: Endpoint | undefined;
+  readonly httpEndpoint: Endpoint | undefined;
+  readonly httpEndpointAdvertise: Endpoint | undefined;
+}
+
+/** Default ports: gossip, Raft, management, liveness, HTTP, and etcd's for its clients. */
+export const DEFAULT_PORTS: Readonly<Record<EndpointName, number>> = {
+  serf: GOSSIP_PORT,
+  raft: 7947,
+  management: 7948,
+  liveness: 7949,
+  http: 7950,
+  client: 2379,
+};
+
+export const ENDPOINT_OPTIONS: OptionTable<EndpointValues> = {
+  serfEndpoint: listenOption('gossip (UDP and TCP)', DEFAULT_PORTS.serf),
+  serfEndpointAdvertise: advertiseOption('gossip'),
+  raftEndpoint: listenOption('Raft and shard leases (gRPC between nodes)', DEFAULT_PORTS.raft, 'listen-peer-urls'),
+  raftEndpointAdvertise: advertiseOption('Raft', 'initial-advertise-peer-urls'),
+  managementEndpoint: listenOption(
+    'management by funkctl and other gRPC clients',
+    DEFAULT_PORTS.management,
+    'api-addr',
+  ),
+  managementEndpointAdvertise: advertiseOption('management'),
+  livenessEndpoint: listenOption('liveness pings (UDP)', DEFAULT_PORTS.liveness),
+  livenessEndpointAdvertise: advertiseOption('liveness'),
+  httpEndpoint: listenOption(
+    'the console, metrics, health checks and Prometheus service discovery (HTTP)',
+    DEFAULT_PORTS.http,
+  ),
+  httpEndpointAdvertise: advertiseOption('HTTP'),
+};
+
+function listenOption(what: string, port: number, alias?: string): Option<Endpoint | undefined> {
+  return option(bindEndpoint().optional(), {
+    group: 'Endpoints',
+    text: `listen address for ${what}`,
+    expected: 'host:port or :port',
+    valueName: 'host:port',
+    fallback: `port ${port} on the interface, or any free port`,
+    ...(alias !== undefined && { aliases: [{ name: alias }] }),
+  });
+}
+
+function advertiseOption(what: string, alias?: string): Option<Endpoint | undefined> {
+  return option(advertisedEndpoint().optional(), {
+    group: 'Endpoints',
+    text: `advertised address of the ${what} endpoint, if it differs from the listen address (NAT, containers)`,
+    expected: 'host:port or host',
+    valueName: 'host:port',
+    fallback: 'the listen address',
+    ...(alias !== undefined && { aliases: [{ name: alias }] }),
+  });
+}
+
+export function endpointConfig(
+  name: EndpointName,
+  bind: Endpoint | undefined,
+  advertise: Endpoint | undefined,
+  on: HostInterface,
+): EndpointConfig {
+  const isOnInterface = bind === undefined || bind.host === '';
+  const host = isOnInterface ? on.address : bind.host;
+  const isWildcard = host === '0.0.0.0' || host === '::';
+  return {
+    bind: { host, port: bind?.port ?? DEFAULT_PORTS[name] },
+    isPortSet: bind !== undefined,
+    advertise: advertise ?? { host: isWildcard ? on.address : host, port: 0 },
+    follows: { bind: isOnInterface, advertise: advertise === undefined && (isOnInterface || isWildcard) },
+  };
+}
+
+/** The same settings on another interface. An endpoint with an address of its own keeps it. */
+export function standingOn(config: NodeConfig, on: HostInterface): NodeConfig {
+  const { address: host } = on;
+  const endpoints = Object.fromEntries(
+    Object.entries(config.endpoints).map(([name, endpoint]) => {
+      const { bind, advertise, follows } = endpoint;
+      return [
+        name,
+        {
+          ...endpoint,
+          bind: follows?.bind === true ? { ...bind, host } : bind,
+          advertise: follows?.advertise === true ? { ...advertise, host } : advertise,
+        },
+      ];
+    }),
+  ) as unknown as NodeConfig['endpoints'];
+  return { ...config, interface: on, endpoints };
+}
+
+export function advertiseProblems(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
+  const problems: string[] = [];
+  for (const name of Object.keys(config.endpoints) as EndpointName[]) {
+    const { advertise } = config.endpoints[name];
+    if (advertise.host === '0.0.0.0' || advertise.host === '::') {
+      problems.push(
+        `${placeOf(`${name}EndpointAdvertise`)}: other nodes cannot reach ${advertise.host}; use an address of this machine`,
+      );
+    }
+  }
+  return problems;
+}
+
+/** Two TCP or two UDP endpoints with the same host and port. */
+export function portClashes(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
+  const transports: readonly (readonly EndpointName[])[] = [
+    ['serf', 'raft', 'management', 'http', 'client'],
+    ['serf', 'liveness'],
+  ];
+  const found = new Set<string>();
+  for (const names of transports) {
+    const holders = new Map<string, EndpointName>();
+    for (const name of names) {
+      const { bind, isPortSet } = config.endpoints[name];
+      if (!isPortSet || bind.port === 0) continue;
+      const text = formatEndpoint(bind);
+      const other = holders.get(text);
+      if (other === undefined) holders.set(text, name);
+      else found.add(`${placeOf(`${name}Endpoint`)}: ${text} is already used by ${placeOf(`${other}Endpoint`)}`);
+    }
+  }
+  return [...found];
+}

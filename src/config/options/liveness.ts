@@ -1,0 +1,28 @@
+/** The options of the pings with which the leader detects failed nodes. */
+import { countOption, durationOption, type DurationOption, type OptionTable } from '../option.ts';
+
+export interface LivenessOptions {
+  /**
+   * How often the leader pings a node from which it has received nothing else. In milliseconds or as a duration string,
+   * from 10 ms to 1 min. Default: 150 ms.
+   */
+  readonly livenessInterval?: DurationOption | undefined;
+  /** The number of consecutive unanswered pings after which a node is considered dead, from 1 to 100. Default: 3. */
+  readonly livenessRetries?: number | undefined;
+}
+
+export interface LivenessValues {
+  readonly livenessInterval: number;
+  readonly livenessRetries: number;
+}
+
+export const LIVENESS_OPTIONS: OptionTable<LivenessValues> = {
+  livenessInterval: durationOption([10, 60_000], 150, {
+    group: 'Monitoring',
+    text: 'how often the leader pings an otherwise silent node, to detect a failure and move its shards; for gossip probes, see --probe-interval',
+  }),
+  livenessRetries: countOption([1, 100], 3, {
+    group: 'Monitoring',
+    text: 'number of consecutive unanswered pings after which a node is considered dead',
+  }),
+};

@@ -1,0 +1,265 @@
+/** Options by which a cluster is secured: with an authority of its own and tokens, or with certificates of the user's. Keys for gossip of the user's, too. */
+import { addressOfHost } from '../../wire/memberlist/address.ts';
+import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
+import { type IpNetwork, isHostIn } from '../../wire/memberlist/network.ts';
+import { readGossipKeys } from '../gossip-keys.ts';
+import { isLoopback, NOWHERE } from '../host-interface.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey, OptionValues } from '../option-table.ts';
+import { choice, gossipKey, matching, networks } from '../option-values.ts';
+import { type Option, option, type OptionTable, switchOption } from '../option.ts';
+import type { EndpointName } from './endpoints.ts';
+
+type PlainConnections = 'sent' | 'accepted' | 'refused';
+
+export interface SecurityOptions {
+  /**
+   * Creates a secured cluster, which uses TLS on every port and requires a credential for every request. Set it for the
+   * first start of the first node, which saves the credential of the user `root` where `funkctl` finds it. Default:
+   * false.
+   */
+  readonly secure?: boolean | undefined;
+  /**
+   * The token with which to join a secured cluster, or the path of a file that contains it. It is needed only for a
+   * node's first start. Default: none.
+   */
+  readonly token?: string | undefined;
+  /**
+   * The PEM file with your own CA's certificates. Nodes and users must present a certificate issued by that CA.
+   * Requires `certFile` and `keyFile`. Default: none.
+   */
+  readonly caFile?: string | undefined;
+  /**
+   * The PEM file with this node's certificate, followed by any intermediate certificates. It is reloaded when it
+   * changes. Default: none.
+   */
+  readonly certFile?: string | undefined;
+  /** The PEM file with the private key for `certFile`. It is reloaded when it changes. Default: none. */
+  readonly keyFile?: string | undefined;
+  /** Enables TLS on the management port only. Requires `certFile` and `keyFile`, without `caFile`. Default: false. */
+  readonly tls?: boolean | undefined;
+  /**
+   * How to treat unencrypted connections while a running cluster migrates to your own certificates. `sent` connects
+   * without TLS and accepts both kinds, `accepted` connects with TLS and accepts both, and `refused` allows only TLS.
+   * Default: `refused`.
+   */
+  readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
+  /**
+   * The key that encrypts gossip: 16, 24 or 32 bytes in base64. Keys that are changed later are lost on restart;
+   * `keyringFile` keeps them. Default: no encryption.
+   */
+  readonly encrypt?: string | undefined;
+  /**
+   * The file with the keys that encrypt gossip, as a JSON array of base64 strings with the primary key first. Key
+   * changes are saved to it. It cannot be combined with `encrypt`. Default: no encryption.
+   */
+  readonly keyringFile?: string | undefined;
+  /**
+   * Rejects unencrypted gossip when the node has a key. Disable it only while rolling out encryption. Default: true.
+   */
+  readonly gossipVerifyIncoming?: boolean | undefined;
+  /** Encrypts outgoing gossip when the node has a key. Disable it only while rolling out encryption. Default: true. */
+  readonly gossipVerifyOutgoing?: boolean | undefined;
+  /**
+   * Restricts gossip to nodes that have the same label, of at most 255 bytes. Serf agents have no label. Default: none.
+   */
+  readonly label?: string | undefined;
+  /** Accepts gossip without the label, for a node behind a proxy that checks and removes it. Default: false. */
+  readonly skipInboundLabelCheck?: boolean | undefined;
+  /** Restricts gossip to addresses in these networks, such as `10.0.0.0/8`. Default: any address. */
+  readonly cidrsAllowed?: string | readonly string[] | undefined;
+}
+
+export interface SecurityValues {
+  /** Creates a secured cluster. Without effect on a node that has an identity. */
+  readonly secure: boolean;
+  /** A token, or the name of a file that has one. Secret. Without effect on a node that has an identity. */
+  readonly token: string | undefined;
+  readonly caFile: string | undefined;
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+  /** Of management alone, where no `caFile` is given. */
+  readonly tls: boolean;
+  /** Where a node with certificates of the user's own begins, unless it has been told to go on since. */
+  readonly plainConnections: PlainConnections;
+  /** Secret. */
+  readonly encrypt: Uint8Array | undefined;
+  readonly keyringFile: string | undefined;
+  readonly gossipVerifyIncoming: boolean;
+  readonly gossipVerifyOutgoing: boolean;
+  readonly label: string | undefined;
+  readonly skipInboundLabelCheck: boolean;
+  readonly cidrsAllowed: readonly IpNetwork[];
+}
+
+export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
+  secure: switchOption(false, {
+    group: 'Security',
+    text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use it for the first start of the first node, which prints the command for the others. On a node of a running cluster, it starts securing that cluster',
+  }),
+  token: option(matching(/^\S[^\0\n]*$/).optional(), {
+    group: 'Security',
+    text: 'token with which a node joins a secured cluster on its first start; create one with `funkctl token create`. Pass a file that contains the token to keep it out of the process list',
+    expected: 'a token starting with fnk1-, or a file',
+    valueName: 'token',
+    fallback: 'none',
+    isSecret: true,
+  }),
+  caFile: fileOption(
+    'certificates of your own CA, in PEM format; nodes and users must present a certificate signed by it',
+    'ca.crt',
+  ),
+  certFile: fileOption(
+    "this node's certificate, signed by your own CA and followed by any intermediates, in PEM format",
+    'tls.crt',
+  ),
+  keyFile: fileOption('private key for --cert-file, in PEM format', 'tls.key'),
+  tls: switchOption(false, {
+    group: 'Security',
+    text: 'enable TLS on the management port only; use it with --cert-file and --key-file, and without --ca-file. The certificate file must contain the chain up to the CA; pass the last certificate to `funkctl --ca-file`',
+    isAdvanced: true,
+  }),
+  plainConnections: option(choice(['refused', 'accepted', 'sent']).default('refused'), {
+    group: 'Security',
+    text: 'stage of migrating a running cluster to your own certificates: sent connects without TLS and accepts both; accepted connects with TLS and accepts both; refused allows only TLS. `funkctl secure` completes the migration',
+    expected: 'refused, accepted or sent',
+    valueName: 'stage',
+    fallback: 'refused',
+    isAdvanced: true,
+  }),
+  encrypt: option(gossipKey().optional(), {
+    group: 'Security',
+    text: 'encrypt gossip with this key, which must be the same on all nodes; later key changes are lost on restart unless you use --keyring-file',
+    expected: 'a key of 16, 24 or 32 bytes in base64',
+    valueName: 'key',
+    fallback: 'gossip is not encrypted',
+    isSecret: true,
+  }),
+  keyringFile: option(matching(/^.+$/).optional(), {
+    group: 'Security',
+    text: 'encrypt gossip with the keys in this file, a JSON array with the primary key first; key changes are saved to it',
+    expected: 'a file',
+    valueName: 'file',
+    fallback: 'gossip is not encrypted',
+  }),
+  gossipVerifyIncoming: switchOption(true, {
+    group: 'Security',
+    text: 'reject unencrypted gossip if a key is set; disable it only while rolling out encryption',
+  }),
+  gossipVerifyOutgoing: switchOption(true, {
+    group: 'Security',
+    text: 'encrypt outgoing gossip if a key is set; disable it only while rolling out encryption',
+  }),
+  label: option(matching(/^.{1,255}$/).optional(), {
+    group: 'Security',
+    text: 'gossip only with nodes that have the same label; Serf agents have none',
+    expected: 'a string of 1 to 255 bytes',
+    valueName: 'text',
+    fallback: 'none',
+  }),
+  skipInboundLabelCheck: switchOption(false, {
+    group: 'Security',
+    text: 'accept gossip without the label, for nodes behind a proxy that checks and removes it',
+  }),
+  cidrsAllowed: option(networks().default([]), {
+    group: 'Security',
+    text: 'gossip only with addresses in these networks, such as 10.0.0.0/8',
+    expected: 'address/bits, or a comma-separated list',
+    valueName: 'network',
+    fallback: 'any',
+    isRepeatable: true,
+  }),
+};
+
+/** `usual`: the name that cert-manager gives the file. */
+function fileOption(text: string, usual: string): Option<string | undefined> {
+  const described = `${text} (${usual} in cert-manager). Reloaded when it changes`;
+  const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
+  return option(matching(/^.+$/).optional(), { group: 'Security', ...meta });
+}
+
+export function securityProblems(
+  config: NodeConfig,
+  values: OptionValues,
+  placeOf: (key: OptionKey) => string,
+): string[] {
+  const { secure, token, caFile, certFile, keyFile } = config;
+  const [first, second] = [placeOf('secure'), placeOf('token')];
+  const problems: string[] = [];
+  const given = [caFile, certFile, keyFile].filter((path) => path !== undefined).length;
+  const isForManagement = config.tls && caFile === undefined;
+  const [own, key] = [placeOf('certFile'), placeOf('keyFile')];
+  if (isForManagement && given !== 2) problems.push(`${placeOf('tls')}: requires ${own} and ${key}`);
+  else if (!isForManagement && given % 3 !== 0)
+    problems.push(
+      `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with the last two`,
+    );
+  if (given === 3 && config.encrypt === undefined && config.keyringFile === undefined)
+    problems.push(
+      `${placeOf('certFile')}: gossip does not use TLS, so it also requires a key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
+    );
+  if (given > 0 && (secure || token !== undefined))
+    problems.push(
+      `${secure ? first : second}: cannot be used with ${placeOf('certFile')}: use either the built-in CA or your own`,
+    );
+  if (secure && token !== undefined)
+    problems.push(`${first} creates a cluster, and ${second} joins one: use one or the other, not both`);
+  if (secure && config.kind !== 'voter')
+    problems.push(`${first}: only a voter can create a cluster, and ${placeOf('role')} is ${config.kind}`);
+  if ((secure || token !== undefined) && values.etcdEndpoints.length > 0)
+    problems.push(
+      `${secure ? first : second}: cannot be used with ${placeOf('etcdEndpoints')}, which cannot store users and tokens; use your own certificates instead, with ${placeOf('certFile')}`,
+    );
+  return problems;
+}
+
+/** Reads the keyring file to check it; the node reads it again when it starts. */
+export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
+  const problems: string[] = [];
+  const { encrypt, keyringFile, label } = config;
+  if (encrypt !== undefined && keyringFile !== undefined) {
+    problems.push(
+      `${placeOf('encrypt')} and ${placeOf('keyringFile')}: use one or the other, not both: the keyring file holds the keys`,
+    );
+  } else {
+    const keys = readGossipKeys(config);
+    if (typeof keys === 'string') problems.push(`${placeOf('keyringFile')}: ${keys}`);
+  }
+  for (const key of ['gossipVerifyIncoming', 'gossipVerifyOutgoing'] as const) {
+    if (!config[key] && encrypt === undefined && keyringFile === undefined)
+      problems.push(`${placeOf(key)}: requires a key, from ${placeOf('encrypt')} or ${placeOf('keyringFile')}`);
+  }
+  if (Buffer.byteLength(label) > LABEL_BYTES_MAX)
+    problems.push(`${placeOf('label')} has ${Buffer.byteLength(label)} bytes; at most ${LABEL_BYTES_MAX} are allowed`);
+  if (config.skipInboundLabelCheck && label === '')
+    problems.push(`${placeOf('skipInboundLabelCheck')}: requires ${placeOf('label')}`);
+  const { advertise, follows } = config.endpoints.serf;
+  const { host } = advertise;
+  // The interface has no address yet: the node waits for one that is allowed.
+  const isOpen = follows?.advertise === true && config.interface === NOWHERE;
+  const isForeign = addressOfHost(host) !== undefined && !isHostIn(host, config.networksAllowed);
+  if (config.networksAllowed.length > 0 && !isOpen && isForeign)
+    problems.push(
+      `${placeOf('cidrsAllowed')}: ${host}, the gossip address of this node, is not in any of these networks`,
+    );
+  return problems;
+}
+
+/** Names the endpoints that anyone on the network can use; undefined when all are on loopback. */
+export function exposureWarning(config: NodeConfig): string | undefined {
+  const open = (Object.keys(config.endpoints) as EndpointName[]).filter(
+    (name) =>
+      config.doors.has(name) &&
+      !isLoopback(config.endpoints[name].bind.host) &&
+      !(name === 'serf' && isEncrypted(config)),
+  );
+  if (open.length === 0) return undefined;
+  const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
+  return `anyone who can reach these ports can control the cluster: create it with --secure, or use a firewall to restrict them to nodes and operators: ${where}`;
+}
+
+/** Whether gossip is encrypted in both directions. */
+function isEncrypted(config: NodeConfig): boolean {
+  const hasKeys = config.encrypt !== undefined || config.keyringFile !== undefined;
+  return hasKeys && config.gossipVerifyIncoming && config.gossipVerifyOutgoing;
+}

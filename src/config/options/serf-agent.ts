@@ -1,0 +1,124 @@
+/** The options for the features of a Serf agent: its RPC, its discovery, its snapshot and its event handlers. */
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { HandlerSpec } from '../../model/handler-spec.ts';
+import { isLoopback } from '../host-interface.ts';
+import type { NodeConfig } from '../node-config.ts';
+import type { OptionKey, OptionValues } from '../option-table.ts';
+import { bindEndpoint, handlerSpecs, matching } from '../option-values.ts';
+import { type EndpointOption, option, type OptionTable, switchOption } from '../option.ts';
+
+export interface SerfAgentOptions {
+  /**
+   * The listen address for the Serf agent RPC, which the `serf` program expects at 127.0.0.1:7373. `:port` listens on
+   * 127.0.0.1. Default: disabled.
+   */
+  readonly serfRpcAddr?: EndpointOption | undefined;
+  /**
+   * The key that clients of the Serf agent RPC must send. Default: none, so anyone who can connect controls the node.
+   */
+  readonly serfRpcAuth?: string | undefined;
+  /** Allows the Serf agent RPC to listen on a non-loopback address without a key. Default: false. */
+  readonly serfRpcOpen?: boolean | undefined;
+  /** Uses mDNS to find and join the Serf agents that run with `-discover` and this name. Default: disabled. */
+  readonly serfDiscover?: string | undefined;
+  /**
+   * The file in which to save the known members, in Serf's snapshot format, so that the node can rejoin through them
+   * after a crash. Default: none.
+   */
+  readonly snapshot?: string | undefined;
+  /** Also rejoins through `snapshot` after a graceful stop. Default: false. */
+  readonly rejoinAfterLeave?: boolean | undefined;
+  /** Shell scripts to run on gossip events, each as `[event,…=]script`, as in a Serf agent. Default: none. */
+  readonly eventHandler?: string | readonly string[] | undefined;
+}
+
+export interface SerfAgentValues {
+  readonly serfRpcAddr: Endpoint | undefined;
+  readonly serfRpcAuth: string | undefined;
+  readonly serfRpcOpen: boolean;
+  readonly serfDiscover: string | undefined;
+  readonly snapshot: string | undefined;
+  readonly rejoinAfterLeave: boolean;
+  readonly eventHandler: readonly HandlerSpec[];
+}
+
+/** The Serf agent's RPC. */
+export interface SerfRpcConfig {
+  readonly bind: Endpoint;
+  /** Undefined: clients need no key. */
+  readonly authKey: string | undefined;
+}
+
+export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
+  serfRpcAddr: option(bindEndpoint().optional(), {
+    group: 'Endpoints',
+    text: 'listen address for the Serf agent RPC, which the `serf` command uses; an address without a host binds to 127.0.0.1',
+    expected: 'host:port or :port',
+    valueName: 'host:port',
+    fallback: 'off; Serf agents use 127.0.0.1:7373',
+  }),
+  serfRpcAuth: option(matching(/^\S{1,256}$/).optional(), {
+    group: 'Endpoints',
+    text: 'authentication key that Serf agent RPC clients must send',
+    expected: 'a key of 1 to 256 characters without whitespace',
+    valueName: 'key',
+    fallback: 'none, so anyone who can connect controls the node',
+  }),
+  serfRpcOpen: switchOption(false, {
+    group: 'Endpoints',
+    text: 'allow the Serf agent RPC to listen on a non-loopback address without a key',
+  }),
+  serfDiscover: option(matching(/^[A-Za-z0-9_-]{1,57}$/).optional(), {
+    group: 'Discovery',
+    text: 'use mDNS to find and join Serf agents that run with `-discover` and this name',
+    expected: 'a name of at most 57 letters, digits, "-" and "_"',
+    valueName: 'name',
+    fallback: 'not set',
+  }),
+  snapshot: option(matching(/^[^\0]+$/).optional(), {
+    group: 'Discovery',
+    text: "save the known members to this file in Serf's format, and rejoin through them after a crash",
+    expected: 'a path',
+    valueName: 'file',
+    fallback: 'none',
+    aliases: [
+      { name: 'serf-snapshot-path' },
+      { name: 'member-dir', meaning: (folder) => `${folder}/members.snapshot` },
+    ],
+  }),
+  rejoinAfterLeave: switchOption(false, {
+    group: 'Discovery',
+    text: 'also rejoin through the snapshot after a graceful shutdown',
+  }),
+  eventHandler: option(handlerSpecs().default([]), {
+    group: 'Monitoring',
+    text: 'run a shell script on events, with the same environment and input as under a Serf agent; events: member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query, query:NAME',
+    expected: '[event,…=]script',
+    valueName: '[events=]script',
+    fallback: 'none',
+    isRepeatable: true,
+  }),
+};
+
+export function serfRpcOf({ serfRpcAddr: at, serfRpcAuth: authKey }: OptionValues): SerfRpcConfig | undefined {
+  if (at === undefined) return undefined;
+  return { bind: { host: at.host === '' ? '127.0.0.1' : at.host, port: at.port }, authKey };
+}
+
+/** Clients of the RPC can do everything, such as stopping the node: beyond loopback a key is required. */
+export function serfRpcProblems(
+  { serfRpc }: NodeConfig,
+  values: OptionValues,
+  placeOf: (key: OptionKey) => string,
+): string[] {
+  if (serfRpc === undefined) {
+    const idle = (['serfRpcAuth', 'serfRpcOpen'] as const).filter((key) => values[key]);
+    return idle.map((key) => `${placeOf(key)}: requires ${placeOf('serfRpcAddr')}`);
+  }
+  if (isLoopback(serfRpc.bind.host) || serfRpc.authKey !== undefined || values.serfRpcOpen) return [];
+  const [addr, auth, open] = [placeOf('serfRpcAddr'), placeOf('serfRpcAuth'), placeOf('serfRpcOpen')];
+  return [
+    `${addr}: on ${formatEndpoint(serfRpc.bind)} anyone on the network could control the node: ` +
+      `set ${auth}, or ${open} to allow it`,
+  ];
+}

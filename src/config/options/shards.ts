@@ -1,0 +1,104 @@
+/** The options that determine how many shards a node gets, and when it gives them up. */
+import type { RaftProfile } from '../../core/raft/config.ts';
+import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
+import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
+import type { NodeConfig } from '../node-config.ts';
+import { decimal, duration, ratio } from '../option-values.ts';
+import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
+
+export interface ShardOptions {
+  /** The number of shards of a new cluster, from 1 to 65535. Default: 10000. */
+  readonly shards?: number | undefined;
+  /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
+  readonly shardWeight?: number | undefined;
+  /**
+   * How long a node keeps serving its shards without contact with the leader. It is fixed when the cluster is created.
+   * In milliseconds or as a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms with the `steady`
+   * profile.
+   */
+  readonly lease?: DurationOption | undefined;
+  /**
+   * The largest difference in speed between two machines' clocks, as a fraction from 0 to 0.2 or a percentage such as
+   * `'2%'`. It is fixed when the cluster is created. Default: 0.02.
+   */
+  readonly clockDrift?: number | string | undefined;
+  /** Keeps this node from owning any shards. Default: false. */
+  readonly noShards?: boolean | undefined;
+  /**
+   * How long a node may take to release shards. If it takes longer, it loses its lease and all its shards. In
+   * milliseconds or as a duration string, from 50 ms to 1 min. Default: 500 ms.
+   */
+  readonly ackTimeout?: DurationOption | undefined;
+  /**
+   * How long a node gets no shards after failing twice within five minutes. Further failures double the time, and 0
+   * disables this. In milliseconds or as a duration string, from 0 to 10 min. Default: 5 s.
+   */
+  readonly flapHold?: DurationOption | undefined;
+  /**
+   * How long the shards of a gracefully stopped node are reserved for it, so that a quick restart moves none. Nobody
+   * serves them meanwhile. In milliseconds or as a duration string, from 0 to 10 min. Default: 0.
+   */
+  readonly restartGrace?: DurationOption | undefined;
+}
+
+export interface ShardValues {
+  readonly shards: number;
+  /** A weight that was set with `funkctl shards set --weight` takes precedence. */
+  readonly shardWeight: number;
+  /** Undefined: the default of the Raft profile. */
+  readonly lease: number | undefined;
+  readonly clockDrift: number;
+  readonly noShards: boolean;
+  readonly ackTimeout: number;
+  readonly flapHold: number;
+  readonly restartGrace: number;
+}
+
+/** Default lease by Raft profile, in milliseconds. A lease outlives an ordinary election (docs/ownership.md section 6). */
+export const LEASE_MS: Readonly<Record<RaftProfile, number>> = { fast: 900, steady: 3_300 };
+
+export const SHARD_OPTIONS: OptionTable<ShardValues> = {
+  shards: countOption([1, 65_535], 10_000, {
+    group: 'Shards',
+    text: 'number of shards in a new cluster; change it later with `funkctl shards resize`',
+  }),
+  shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
+    group: 'Shards',
+    text: "this node's share of the shards, relative to other nodes: weight 2 gets twice as many as weight 1; `funkctl shards set --weight` takes precedence",
+    expected: `a number from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}`,
+    valueName: 'number',
+    fallback: '1',
+  }),
+  lease: option(duration(300, 60_000).optional(), {
+    group: 'Shards',
+    text: 'how long a node keeps serving its shards without contact with the leader; fixed when the cluster is created',
+    expected: 'a duration from 300ms to 60s',
+    valueName: 'duration',
+    fallback: `${LEASE_MS.fast}ms, with --raft-profile steady ${LEASE_MS.steady}ms`,
+  }),
+  clockDrift: option(ratio(0, 0.2).default(0.02), {
+    group: 'Shards',
+    text: 'maximum difference between the clock rates of two hosts; fixed when the cluster is created',
+    expected: 'a percentage from 0% to 20%',
+    valueName: 'percentage',
+    fallback: '2%',
+  }),
+  noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
+  ackTimeout: durationOption([50, 60_000], 500, {
+    group: 'Shards',
+    text: 'how long a node may take to release shards that are moving away; if it takes longer, it loses its lease and all its shards',
+  }),
+  flapHold: durationOption([0, 600_000], 5_000, {
+    group: 'Shards',
+    text: 'how long a node gets no shards after failing twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
+  }),
+  restartGrace: durationOption([0, 600_000], 0, {
+    group: 'Shards',
+    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart moves none; requests for them wait meanwhile. With 0ms, other nodes take over before it stops",
+  }),
+};
+
+export function shardingOf(config: NodeConfig): ShardingConfig {
+  const { shards: shardCount, wantsShards, leaseMs, clockDrift, ackTimeoutMs } = config;
+  return shardingConfig({ shardCount, wantsShards, leaseMs, clockDrift, ackTimeoutMs });
+}

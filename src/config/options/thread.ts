@@ -1,0 +1,28 @@
+/** The option that selects the thread in which a node runs. */
+import { choice } from '../option-values.ts';
+import { option, type OptionTable } from '../option.ts';
+
+export type NodeThread = 'own' | 'caller';
+
+export interface ThreadOptions {
+  /**
+   * Where the node runs. `own` uses a worker thread, which your code cannot block; `caller` uses the calling thread and
+   * less memory. Default: `own`.
+   */
+  readonly thread?: NodeThread | undefined;
+}
+
+export interface ThreadValues {
+  readonly thread: NodeThread | undefined;
+}
+
+export const THREAD_OPTIONS: OptionTable<ThreadValues> = {
+  thread: option(choice(['own', 'caller']).optional(), {
+    group: 'Monitoring',
+    text: "own runs the node in a dedicated thread that other code cannot block; caller runs it in the program's main thread",
+    expected: 'own or caller',
+    valueName: 'thread',
+    fallback: 'caller in the program, own in the library',
+    isAdvanced: true,
+  }),
+};
