@@ -1,6 +1,8 @@
 /** What `funkctl check` finds in a cluster, as a pure function of what its nodes have answered. */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
-import { formatDuration } from '../../src/model/text/durations.ts';
+import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
+import type { MemberStatus } from '../../src/model/member.ts';
+import * as rules from '../../src/model/verdict.ts';
 
 /** In the order of the exit codes of monitoring plug-ins. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
@@ -44,17 +46,44 @@ export interface Finding {
 
 export function findingsIn(reading: ClusterReading, thresholds: Thresholds): readonly Finding[] {
   const nodes = [...reading.nodes.values()];
+  const members = memberFacts(reading);
   return [
-    votersOf(nodes, thresholds.spareVoters),
+    votersOf(nodes, members, thresholds.spareVoters),
     shardsOf(reading, thresholds.unserved),
-    nodesOf(reading),
-    diskOf(nodes),
+    nodesOf(reading, members),
+    diskOf(members),
     clocksOf(nodes, thresholds.clock),
-    loopOf(nodes, thresholds.loopDelay),
+    loopOf(nodes, members, thresholds.loopDelay),
     certificatesOf(nodes, thresholds.certificate),
     versionsOf(nodes),
-    applicationsOf(reading),
+    applicationsOf(members),
   ];
+}
+
+/** The input of the health rules that `top` and the console also use. A node's own status is newer than its tags. */
+function memberFacts({ members, nodes }: ClusterReading): rules.FactsOfMember[] {
+  return members.map(({ name, serfState, raftState, tags }) => ({
+    name,
+    status: serfState as MemberStatus | '',
+    isVoter: raftState === 'Voter',
+    ...rules.factsOfTags((tag) => tags[tag]),
+    room: nodes.get(name)?.status.room ?? '',
+    ailment: nodes.get(name)?.status.ailment ?? '',
+  }));
+}
+
+/** The grade of findings for which there is no threshold option. */
+function gradeFor(found: readonly rules.Finding[]): Grade {
+  if (found.some(({ severity }) => severity === 'fault')) return 'critical';
+  return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
+}
+
+/** Drops the last period, because the summary line joins findings with semicolons. */
+function joinSentences(sentences: readonly (string | rules.Finding)[]): string {
+  return sentences
+    .map((sentence) => (typeof sentence === 'string' ? sentence : sentence.text))
+    .join(' ')
+    .replace(/\.$/, '');
 }
 
 /** The worst of them; what is unknown is no reason to hide what is critical. */
@@ -75,19 +104,27 @@ function below(value: number, { warning, critical }: Limits): Grade {
 }
 
 /** The leader knows best who votes; without one the node that misses most. */
-function votersOf(nodes: readonly NodeReading[], limits: Limits): Finding {
+function votersOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMember[], limits: Limits): Finding {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
   );
   if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node knows the voters' };
   const { voterCount, votersDown } = first;
-  const spare = Math.floor((voterCount - 1) / 2) - votersDown;
+  const spare = rules.toleratedFailures(voterCount, votersDown);
   const hasLeader = all.some(({ role }) => role === 'Leader');
-  const down = votersDown === 0 ? '' : `, ${votersDown} of them down`;
-  const text = `${voterCount} ${voterCount === 1 ? 'voter' : 'voters'}${down}: ${spare < 0 ? 'quorum is lost' : `${spare} ${votersDown === 0 ? '' : 'more '}can fail`}`;
-  if (!hasLeader) return { name: 'voters', grade: 'critical', text: `${text}; there is no leader`, value: spare };
-  return { name: 'voters', grade: below(spare, limits), text, value: spare };
+  const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
+  // A node without a quorum knows which voters are missing before gossip does.
+  const missing = first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
+  const sentences: (string | rules.Finding)[] = [];
+  if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
+  else {
+    if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
+    if (votersDown > 0) sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId }));
+    else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
+  }
+  const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;
+  return { name: 'voters', grade: hasLeader ? below(spare, limits) : 'critical', text, value: spare };
 }
 
 function shardsOf({ owners, nodes }: ClusterReading, limits: Limits): Finding {
@@ -97,43 +134,36 @@ function shardsOf({ owners, nodes }: ClusterReading, limits: Limits): Finding {
     return shardCount > 0 && (status === undefined || status.boot !== boot || !status.holdsLease);
   });
   const unserved = idle.reduce((sum, { shardCount }) => sum + shardCount, 0);
+  const total = owners.reduce((sum, { shardCount }) => sum + shardCount, 0);
   const text =
     unserved === 0
       ? 'all shards are served'
-      : `${unserved} shards are not served; they are owned by ${namesOf(idle.map((owner) => owner.nodeId))}`;
+      : `${rules.unservedText(unserved, total)} They are owned by ${rules.list(idle.map((owner) => owner.nodeId))}`;
   return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
-function nodesOf({ members, nodes }: ClusterReading): Finding {
-  const failed = members.filter(({ serfState }) => serfState === 'failed').map(({ name }) => name);
+function nodesOf({ members, nodes }: ClusterReading, facts: readonly rules.FactsOfMember[]): Finding {
+  const failed = rules.failedMemberFindings(facts);
   const silent = members
     .filter(
       ({ name, serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '' && !nodes.has(name),
     )
     .map(({ name }) => name);
-  const texts = [
-    ...(failed.length === 0 ? [] : [`${namesOf(failed)} failed`]),
-    ...(silent.length === 0 ? [] : [`${namesOf(silent)} did not respond to funkctl`]),
-  ];
-  const value = failed.length + silent.length;
+  const unanswered = silent.length === 0 ? [] : [`${rules.list(silent)} did not respond to funkctl.`];
   return {
     name: 'nodes',
-    grade: value === 0 ? 'ok' : 'warning',
-    text: texts.join('; ') || (nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`),
-    value,
+    grade: silent.length > 0 ? 'warning' : gradeFor(failed),
+    text:
+      joinSentences([...failed, ...unanswered]) ||
+      (nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`),
+    value: facts.filter(({ status }) => status === 'failed').length + silent.length,
   };
 }
 
-function diskOf(nodes: readonly NodeReading[]): Finding {
-  const short = nodes.filter(({ status }) => status.room !== 'enough');
-  const hanging = nodes.filter(({ status }) => status.ailment === 'disk');
-  const isFull = short.some(({ status }) => status.room === 'full') || hanging.length > 0;
-  const grade = isFull ? 'critical' : short.length > 0 ? 'warning' : 'ok';
-  const texts = [
-    ...short.map(({ status }) => `${status.nodeId} is ${status.room === 'full' ? 'full' : 'nearly full'}`),
-    ...hanging.map(({ status }) => `${status.nodeId} is stalled`),
-  ];
-  return { name: 'disk', grade, text: texts.join(', ') || 'all disks have free space', value: texts.length };
+function diskOf(members: readonly rules.FactsOfMember[]): Finding {
+  const found = rules.diskFindings(members);
+  const value = members.flatMap((member) => rules.diskFindings([member])).length;
+  return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
 }
 
 function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
@@ -150,10 +180,13 @@ function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 
-function loopOf(nodes: readonly NodeReading[], limits: Limits): Finding {
+function loopOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMember[], limits: Limits): Finding {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
-  const text = `the largest event loop delay is ${delay} ms${worst === undefined ? '' : `, on ${worst.status.nodeId}`}`;
+  const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
+  const largest = `the largest event loop delay is ${formatExactDuration(delay)}${where}`;
+  const overload = joinSentences(rules.overloadFindings(members));
+  const text = overload === '' ? largest : `${overload} (${largest})`;
   return { name: 'loop', grade: above(delay, limits), text, value: delay };
 }
 
@@ -163,10 +196,9 @@ function certificatesOf(nodes: readonly NodeReading[], limits: Limits): Finding 
   if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes do not use certificates' };
   const left = first.certificateEndsInMs;
   const grade = below(left, limits);
-  const text =
-    left < 0
-      ? `the certificate of ${first.nodeId} has expired`
-      : `the first to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
+  const certificate = { leftMs: left, isOverdue: first.certificateIsOverdue };
+  const found = rules.certificateFindings({ node: first.nodeId, certificate });
+  const text = joinSentences(found) || `the first to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
   return {
     name: 'certificates',
     grade: grade === 'ok' && first.certificateIsOverdue ? 'warning' : grade,
@@ -181,17 +213,9 @@ function versionsOf(nodes: readonly NodeReading[]): Finding {
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
 }
 
-function applicationsOf({ members }: ClusterReading): Finding {
-  const down = members
-    .filter(({ serfState, tags }) => serfState === 'alive' && tags['fn.app'] === 'down')
-    .map(({ name }) => name);
-  const text = down.length === 0 ? 'no health check is failing' : `the health check is failing on ${namesOf(down)}`;
-  return { name: 'applications', grade: down.length === 0 ? 'ok' : 'warning', text, value: down.length };
-}
-
-const NAMED_MAX = 5;
-
-function namesOf(names: readonly string[]): string {
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '';
-  return names.slice(0, NAMED_MAX).join(', ') + more;
+function applicationsOf(members: readonly rules.FactsOfMember[]): Finding {
+  const found = rules.applicationFindings(members);
+  const text = joinSentences(found) || 'no application check is failing';
+  const value = members.flatMap((member) => rules.applicationFindings([member])).length;
+  return { name: 'applications', grade: gradeFor(found), text, value };
 }

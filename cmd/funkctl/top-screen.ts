@@ -13,6 +13,7 @@ import {
 } from '../../src/model/verdict.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
+import { memberState } from './member-state.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
@@ -154,9 +155,9 @@ export class TopState {
     const members = [...this.#members.values()].sort(
       (a, b) => Number(a.serfState === 'alive') - Number(b.serfState === 'alive') || (a.name < b.name ? -1 : 1),
     );
-    const cells = members.slice(0, room).map(({ name, role, serfState, tags }) => {
+    const cells = members.slice(0, room).map(({ name, role, serfState, isDrained, tags }) => {
       const shards = this.#shards.get(name) ?? 0;
-      const state = serfState === '' ? 'unknown' : serfState;
+      const state = serfState === '' ? 'unknown' : memberState({ serfState, isDrained });
       return [name, role, state, tags[TAG_ZONE] ?? '-', String(shards)].map(printable);
     });
     const rows = [['NODE', 'ROLE', 'STATE', 'ZONE', 'SHARDS'], ...cells];
@@ -169,6 +170,7 @@ export class TopState {
         .join('  ')
         .slice(0, columns - 1)
         .trimEnd();
+      if (members[at - 1]?.isDrained === true) return colors.yellow(line);
       return row[2] === 'alive' || row[2] === 'STATE' ? line : colors.red(line);
     });
     return members.length > room ? [...lines, `and ${members.length - room} more`] : lines;

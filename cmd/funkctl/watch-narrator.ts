@@ -1,6 +1,7 @@
 /** Turns changes of a watched cluster into lines of text, by comparing them with the state before. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
+import { memberState } from './member-state.ts';
 import { printable } from './output.ts';
 
 export class WatchNarrator {
@@ -95,7 +96,7 @@ function tagChanges(before: Readonly<Record<string, string>>, after: Readonly<Re
 }
 
 function stateText(member: ClusterMember): string {
-  return member.serfState === '' ? 'unknown' : member.serfState;
+  return member.serfState === '' ? 'unknown' : memberState(member);
 }
 
 function leaderText(leader: string): string {

@@ -4,6 +4,7 @@ import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { TAG_EP_SERF } from '../../src/model/tags.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
+import { ShardMoves } from '../../src/model/shard-moves.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
 import type { HealthProblem } from '../../src/model/health-problem.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
@@ -42,6 +43,7 @@ const OWNERS_SHOWN = 8;
 export class Narrator implements Disposable {
   readonly #node: Narrated;
   readonly #log: Log;
+  readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
   readonly #ends: (() => void)[] = [];
   readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
   /** When each warning was logged last. */
@@ -84,8 +86,9 @@ export class Narrator implements Disposable {
     if (this.#look !== undefined || !this.#hasStarted) return;
     this.#look = setInterval(() => {
       this.#tellNewWait();
+      this.#logMoves(this.#node.now());
       this.#looksLeft -= 1;
-      if (this.#looksLeft > 0 || this.#waitSeen !== undefined) return;
+      if (this.#looksLeft > 0 || this.#waitSeen !== undefined || Number.isFinite(this.#moves.nextDeadline())) return;
       clearInterval(this.#look);
       this.#look = undefined;
     }, LOOK_EVERY_MS).unref();
@@ -113,6 +116,19 @@ export class Narrator implements Disposable {
   }
 
   #tellEvent(event: NodeEvent): void {
+    if (event.kind === 'stopped') this.#logMoves(Number.POSITIVE_INFINITY);
+    this.#logEvent(event);
+    const now = this.#node.now();
+    this.#moves.onEvent(event, now);
+    this.#logMoves(now);
+  }
+
+  #logMoves(until: number): void {
+    for (const { version, moved, cause, node, text } of this.#moves.take(until))
+      this.#log.say('info', 'shardsMoved', `shard map ${version}: ${text}`, { version, moved, cause, node });
+  }
+
+  #logEvent(event: NodeEvent): void {
     if (event.kind === 'dropped') this.#tellDropped(event);
     const line = this.#moveOf(event) ?? lineOf(event, this.#node);
     if (line === undefined) {
@@ -247,7 +263,7 @@ export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir
       return info(
         node?.view().isRemoved === true
           ? `no leader: ${WAS_REMOVED}`
-          : `no leader: ${event.leader} has failed or stepped down`,
+          : `no leader: ${event.leader} is no longer the leader`,
       );
     case 'memberJoined':
       return info(`member ${event.member.name} joined at ${formatEndpoint(event.member.address)}`);

@@ -1152,6 +1152,15 @@ export const DEFINITIONS: object = {
         "shrunkFrom": {
          "type": "uint32",
          "id": 44
+        },
+        "isDrained": {
+         "type": "bool",
+         "id": 45
+        },
+        "drainedNodes": {
+         "rule": "repeated",
+         "type": "string",
+         "id": 46
         }
        }
       },
@@ -1272,6 +1281,10 @@ export const DEFINITIONS: object = {
         "isRemoved": {
          "type": "bool",
          "id": 13
+        },
+        "isDrained": {
+         "type": "bool",
+         "id": 14
         }
        }
       },

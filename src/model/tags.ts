@@ -27,6 +27,9 @@ export const TAG_YIELDS = 'fn.yields';
 /** Of a node that an operator has taken out of the cluster, and that still runs; else absent. */
 export const TAG_REMOVED = 'fn.removed';
 
+/** Present from a request to drain the node until it is undrained or restarts. A graceful stop does not set it. */
+export const TAG_DRAINED = 'fn.drained';
+
 /** How far the node is while the certificate authority is exchanged (io/tls/authority-exchange.ts); else absent. */
 export const TAG_AUTHORITY = 'fn.authority';
 
@@ -84,6 +87,7 @@ export const META_ORDER: readonly string[] = [
   TAG_ZONE,
   TAG_WEIGHT,
   TAG_APPLICATION,
+  TAG_DRAINED,
   TAG_DEPLOYMENT,
   'role',
   'ep.management',

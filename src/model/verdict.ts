@@ -1,6 +1,7 @@
 /** Whether a cluster is well, in one sentence for people, and what to do if it is not. For the console and `funkctl top`. */
 import type { MemberStatus } from './member.ts';
-import { TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import { TAG_APPLICATION, TAG_DRAINED, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import { formatDuration } from './text/durations.ts';
 import { shellOperand } from './text/printed-text.ts';
 
 /** `fault`: something is not served. `warning`: it soon may not be. `notice`: worth knowing, nothing to do. */
@@ -26,6 +27,8 @@ export interface FactsOfMember {
   readonly ailment: string;
   /** It has lost all its shards a moment ago: it is drained, or dead, and gossip is not sure yet. */
   readonly isDoubtful?: boolean;
+  readonly isDrained?: boolean;
+  readonly isApplicationDown?: boolean;
 }
 
 /** What one node knows of its cluster. */
@@ -63,26 +66,21 @@ export const DOUBT_MS = 15_000;
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
 /** Names in one sentence. */
 const NAMES_MAX = 4;
-const DAY_MS = 86_400_000;
 
 const ROOM_TEXTS: Readonly<Record<string, readonly [Severity, string]>> = {
   low: ['warning', 'is nearly full: there is no space for the next log segment'],
-  full: ['warning', 'is full: the node accepts no writes and cannot be the leader'],
+  full: ['fault', 'is full: the node accepts no writes and cannot be the leader'],
 };
-const AILMENT_TEXTS: Readonly<Record<string, readonly [text: string, advice: string]>> = {
-  disk: [
-    'Disk writes are stalling for seconds on',
-    'check the disk; another voter takes over as leader if there is one',
-  ],
-  loop: [
-    'An overloaded machine is slowing down',
-    'it needs more CPU time; another voter takes over as leader if there is one',
-  ],
-};
-
 /** The room and health that a member tells in its tags. */
-export function factsOfTags(tag: (name: string) => string | undefined): Pick<FactsOfMember, 'room' | 'ailment'> {
-  return { room: tag(TAG_STORAGE) ?? '', ailment: tag(TAG_HEALTH_PROBLEM) ?? '' };
+export function factsOfTags(
+  tag: (name: string) => string | undefined,
+): Pick<FactsOfMember, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown'> {
+  return {
+    room: tag(TAG_STORAGE) ?? '',
+    ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
+    ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
+    ...(tag(TAG_APPLICATION) === 'down' && { isApplicationDown: true }),
+  };
 }
 
 /** The worst first, and at least one; pauses come last. */
@@ -93,7 +91,11 @@ export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]
     ...shardFindings(facts),
     ...voterFindings(facts),
     ...memberFindings(facts),
+    ...diskFindings(facts.members),
+    ...overloadFindings(facts.members),
+    ...applicationFindings(facts.members),
     ...certificateFindings(facts),
+    ...drainFindings(facts),
     ...ownFindings(facts),
   ].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const [worst, ...others] = found;
@@ -105,7 +107,11 @@ export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]
 /** How many voters may still be lost; negative without a majority. */
 export function spareVoters({ members }: Pick<ClusterFacts, 'members'>): number {
   const voters = members.filter(({ isVoter }) => isVoter);
-  return Math.floor((voters.length - 1) / 2) - voters.filter(isDown).length;
+  return toleratedFailures(voters.length, voters.filter(isDown).length);
+}
+
+export function toleratedFailures(voters: number, down: number): number {
+  return Math.floor((voters - 1) / 2) - down;
 }
 
 function isDown({ status }: FactsOfMember): boolean {
@@ -120,8 +126,7 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
     case 'quorum': {
       if (nodes.length === 0) return tell('fault', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
-      const missing = `${nodes.length} of ${Math.max(voters, nodes.length)} voters ${are(nodes)} missing: ${list(nodes)}`;
-      return tell('fault', `No quorum: ${missing}. No shards are served, and nothing can be written.`);
+      return tell('fault', noQuorumText(nodes, voters));
     }
     case 'conflict':
       return tell('fault', 'Another cluster has the same name. This requires manual intervention.');
@@ -138,26 +143,43 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
   }
 }
 
+export function noQuorumText(missing: readonly string[], voters: number): string {
+  const share = `${missing.length} of ${Math.max(voters, missing.length)} voters ${are(missing)} missing`;
+  return `No quorum: ${share}: ${list(missing)}. No shards are served, and nothing can be written.`;
+}
+
+export const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
+
 function leaderFindings({ leader, waiting, state, stateForMs }: ClusterFacts): Finding[] {
   const isBeginning = state === 'Starting' || state === 'Joining' || state === 'Stopping';
   if (leader !== '' || waiting !== undefined || isBeginning) return [];
-  const text = 'No leader: an election is in progress, and shards are not served until it completes.';
   const advice = 'This takes a second or two. If it persists, check that a majority of the voters is running.';
-  return [{ severity: 'fault', text, advice, forMs: stateForMs }];
+  return [{ severity: 'fault', text: NO_LEADER_TEXT, advice, forMs: stateForMs }];
 }
 
 function shardFindings({ unserved, shardCount, leader, isMoving }: ClusterFacts): Finding[] {
   if (shardCount === 0) return [];
   if (unserved > 0 && leader !== '') {
-    const text = `${count(unserved)} of ${count(shardCount)} shards have lost their owner and are being reassigned.`;
-    return [{ severity: 'fault', text, advice: 'This takes a second or two.' }];
+    const advice = 'They are being reassigned, which takes a second or two.';
+    return [{ severity: 'fault', text: unservedText(unserved, shardCount), advice }];
   }
   return isMoving ? [{ severity: 'notice', text: 'Shards are moving to other owners.', advice: '' }] : [];
 }
 
+export function unservedText(unserved: number, shardCount: number): string {
+  return `${count(unserved)} of ${count(shardCount)} shards are not served.`;
+}
+
 function voterFindings(facts: ClusterFacts): Finding[] {
   const down = facts.members.filter((member) => member.isVoter && isDown(member)).map(({ name }) => name);
-  const spare = spareVoters(facts);
+  return downVoterFindings(down, spareVoters(facts), facts);
+}
+
+export function downVoterFindings(
+  down: readonly string[],
+  spare: number,
+  facts: Pick<ClusterFacts, 'leader' | 'formerLeader'>,
+): Finding[] {
   // Without a majority that is said already.
   if (down.length === 0 || spare < 0) return [];
   const left =
@@ -180,46 +202,73 @@ function voterFindings(facts: ClusterFacts): Finding[] {
 }
 
 function memberFindings({ members }: ClusterFacts): Finding[] {
-  const found: Finding[] = [];
-  const doubtful = members.filter(({ isDoubtful }) => isDoubtful === true).map(({ name }) => name);
+  const found = failedMemberFindings(members.filter(({ isVoter }) => !isVoter));
+  const doubtful = liveNames(members, (one) => one.isDoubtful === true && !one.isDrained && !one.isApplicationDown);
   if (doubtful.length > 0) {
-    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has' : 'have'} lost all shards to other nodes: drained or down.`;
-    found.push({ severity: 'notice', text, advice: 'Gossip takes a few seconds to confirm a failure.' });
-  }
-  const failed = members.filter(({ status, isVoter }) => status === 'failed' && !isVoter).map(({ name }) => name);
-  if (failed.length > 0) {
-    const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
-    const advice =
-      'Other nodes have taken over the shards. To remove a member that will not ' +
-      `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
-    found.push({ severity: 'notice', text, advice });
-  }
-  for (const [room, [severity, text]] of Object.entries(ROOM_TEXTS)) {
-    const nodes = members.filter((member) => member.status === 'alive' && member.room === room).map(({ name }) => name);
-    if (nodes.length > 0)
-      found.push({ severity, text: `The disk of ${list(nodes)} ${text}.`, advice: 'Free disk space there.' });
-  }
-  for (const [ailment, [text, advice]] of Object.entries(AILMENT_TEXTS)) {
-    const nodes = members.filter((member) => member.status === 'alive' && member.ailment === ailment);
-    if (nodes.length > 0)
-      found.push({
-        severity: 'warning',
-        text: `${text} ${list(nodes.map(({ name }) => name))}.`,
-        advice: sentence(advice),
-      });
+    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has' : 'have'} lost all shards to other nodes.`;
+    found.push({ severity: 'notice', text, advice: 'The event history shows the cause: funkctl events --kind map' });
   }
   return found;
 }
 
-function certificateFindings({ certificate, node }: ClusterFacts): Finding[] {
+export function failedMemberFindings(members: readonly FactsOfMember[]): Finding[] {
+  const failed = members.filter(({ status }) => status === 'failed').map(({ name }) => name);
+  if (failed.length === 0) return [];
+  const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
+  const advice =
+    'Other nodes have taken over the shards. To remove a member that will not ' +
+    `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
+  return [{ severity: 'warning', text, advice }];
+}
+
+export function diskFindings(members: readonly FactsOfMember[]): Finding[] {
+  const found: Finding[] = [];
+  for (const [room, [severity, text]] of Object.entries(ROOM_TEXTS)) {
+    const nodes = liveNames(members, (member) => member.room === room);
+    if (nodes.length > 0)
+      found.push({ severity, text: `The disk of ${list(nodes)} ${text}.`, advice: 'Free disk space there.' });
+  }
+  const stalled = liveNames(members, ({ ailment }) => ailment === 'disk');
+  if (stalled.length > 0) {
+    const advice = 'Check the disk; another voter takes over as leader if there is one.';
+    found.push({ severity: 'fault', text: `Disk writes are stalling for seconds on ${list(stalled)}.`, advice });
+  }
+  return found;
+}
+
+export function overloadFindings(members: readonly FactsOfMember[]): Finding[] {
+  const nodes = liveNames(members, ({ ailment }) => ailment === 'loop');
+  if (nodes.length === 0) return [];
+  const advice = 'It needs more CPU time; another voter takes over as leader if there is one.';
+  return [{ severity: 'warning', text: `An overloaded machine is slowing down ${list(nodes)}.`, advice }];
+}
+
+export function applicationFindings(members: readonly FactsOfMember[]): Finding[] {
+  const nodes = liveNames(members, ({ isApplicationDown }) => isApplicationDown === true);
+  if (nodes.length === 0) return [];
+  const text = `The application check is failing on ${list(nodes)}.`;
+  return [{ severity: 'warning', text, advice: "See the node's log for the result of the check." }];
+}
+
+export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {
   if (certificate === undefined || (!certificate.isOverdue && certificate.leftMs > 0)) return [];
   const hasEnded = certificate.leftMs <= 0;
-  const days = Math.floor(certificate.leftMs / DAY_MS);
   const when = hasEnded
     ? 'has expired, and other nodes reject this node'
-    : `expires in ${days < 1 ? 'hours' : plural(days, 'day')}`;
+    : `expires in ${formatDuration(certificate.leftMs)}`;
   const text = `The certificate of ${node} ${when}. It has not been renewed.`;
   return [{ severity: hasEnded ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
+}
+
+function drainFindings({ members }: ClusterFacts): Finding[] {
+  const nodes = liveNames(members, ({ isDrained }) => isDrained === true);
+  if (nodes.length === 0) return [];
+  const text = `${list(nodes)} ${are(nodes)} drained: ${nodes.length === 1 ? 'it serves' : 'they serve'} no shards.`;
+  return [{ severity: 'notice', text, advice: `To end a drain: funkctl undrain ${shellOperand(nodes[0] ?? '')}` }];
+}
+
+function liveNames(members: readonly FactsOfMember[], matches: (member: FactsOfMember) => boolean): string[] {
+  return members.filter((member) => member.status === 'alive' && matches(member)).map(({ name }) => name);
 }
 
 function pauseFindings({ pauses = [] }: ClusterFacts): Finding[] {
@@ -230,7 +279,8 @@ function pauseFindings({ pauses = [] }: ClusterFacts): Finding[] {
   }));
 }
 
-function ownFindings({ node, state, stateForMs, leader }: ClusterFacts): Finding[] {
+function ownFindings({ node, state, stateForMs, leader, members }: ClusterFacts): Finding[] {
+  if (state === 'Draining' && members.some(({ name, isDrained }) => name === node && isDrained)) return [];
   const texts: Readonly<Record<string, string>> = {
     Starting: 'starts',
     Joining: 'is joining the cluster',
@@ -250,24 +300,23 @@ function wellFinding(facts: ClusterFacts): Finding {
   const shards = shardCount === 0 ? 'there are no shards yet' : 'every shard is served';
   if (voters === 0) return { severity: 'well', text: `Operational: ${shards}.`, advice: '' };
   if (spare === 0) {
-    const whose = voters === 1 ? 'the only voter' : `one of ${voters} voters`;
     const advice = 'With three voters, one can fail.';
-    return { severity: 'well', text: `Operational: ${shards}. The loss of ${whose} would stop the cluster.`, advice };
+    return { severity: 'well', text: `Operational: ${shards}. ${noToleranceText(voters)}`, advice };
   }
   return { severity: 'well', text: `Operational: ${spare} of ${voters} voters can fail, ${shards}.`, advice: '' };
 }
 
-function list(names: readonly string[]): string {
+export function noToleranceText(voters: number): string {
+  return `The loss of ${voters === 1 ? 'the only voter' : `one of ${voters} voters`} would stop the cluster.`;
+}
+
+export function list(names: readonly string[]): string {
   const more = names.length - NAMES_MAX;
   return more > 0 ? `${names.slice(0, NAMES_MAX).join(', ')} and ${more} more` : names.join(', ');
 }
 
 function are(names: readonly string[]): string {
   return names.length === 1 ? 'is' : 'are';
-}
-
-function plural(amount: number, one: string): string {
-  return `${amount} ${one}${amount === 1 ? '' : 's'}`;
 }
 
 /** With commas between thousands, whatever the language of the machine. */

@@ -27,7 +27,7 @@ function member(name: string, serfState = 'alive'): ClusterMember {
   return {
     ...{ name, serfState, raftState: 'Voter', role: 'Follower', kind: 'voter', memberId: '' },
     ...{ address: `${name}:7946`, managementAddress: `${name}:7949`, ageMs: 0, heardMsAgo: 0 },
-    ...{ tags: { zone: 'a' }, tagsIncomplete: false, isRemoved: false },
+    ...{ tags: { zone: 'a' }, tagsIncomplete: false, isRemoved: false, isDrained: false },
   };
 }
 

@@ -70,7 +70,7 @@ describe('the verdict on a cluster', () => {
   });
 
   it('tells of shards without an owner, a missing leader, moves and a drain', () => {
-    assert.match(worst({ unserved: 2_500 }), /^fault: 2,500 of 10,000 shards have lost their owner/);
+    assert.match(worst({ unserved: 2_500 }), /^fault: 2,500 of 10,000 shards are not served/);
     assert.match(worst({ leader: '' }), /^fault: No leader/);
     assert.match(worst({ leader: '', state: 'Joining' }), /^notice: n1 is joining/);
     assert.match(worst({ isMoving: true }), /^notice: Shards are moving/);
@@ -78,12 +78,12 @@ describe('the verdict on a cluster', () => {
   });
 
   it('tells of full disks, late loops and certificates that are not renewed', () => {
-    assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^warning: The disk of n1 is full/);
+    assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^fault: The disk of n1 is full/);
     assert.match(
       worst({ members: [member('n1', { ailment: 'loop' })] }),
       /^warning: An overloaded machine is slowing down n1/,
     );
-    assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3 days/);
+    assert.match(worst({ certificate: { leftMs: 3 * 86_400_000, isOverdue: true } }), /^warning: .*expires in 3d/);
     assert.match(worst({ certificate: { leftMs: -1, isOverdue: true } }), /^fault: .*has expired/);
     assert.match(worst({ certificate: { leftMs: 9e9, isOverdue: false } }), /^well/);
   });
@@ -92,6 +92,6 @@ describe('the verdict on a cluster', () => {
     const members = Array.from({ length: 3_000 }, (_, at) =>
       member(`n${at}`, { status: at < 900 ? 'failed' : 'alive', isVoter: at >= 2_995 }),
     );
-    assert.match(worst({ members }), /^notice: 900 members are not responding: n0, n1, n2, n3 and 896 more\.$/);
+    assert.match(worst({ members }), /^warning: 900 members are not responding: n0, n1, n2, n3 and 896 more\.$/);
   });
 });

@@ -1,6 +1,7 @@
 /** `funkctl members`: all members with role, age, state and last heartbeat. */
 import type { ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
+import { memberState } from '../member-state.ts';
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
@@ -53,7 +54,7 @@ function rowOf(member: ClusterMember): Cell[] {
     member.role,
     // Raft members that gossip does not know have no age.
     member.serfState === '' ? '-' : formatDuration(member.ageMs),
-    member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(member.serfState),
+    member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(memberState(member)),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
     member.heardMsAgo < 0 ? '-' : formatDuration(member.heardMsAgo),
   ];

@@ -1,21 +1,25 @@
 /** `funkctl nodes`: the nodes as the leader sees them, in the format of clusterfunk. */
 import { CallRefusedError } from '../../../src/client.ts';
+import { memberState } from '../member-state.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 
 export async function showNodes(options: GlobalOptions): Promise<void> {
-  const answer = await withNode(options, (client) => client.nodes()).catch((error: unknown) => {
+  const [answer, { status }] = await withNode(options, (client) =>
+    Promise.all([client.nodes(), client.status()]),
+  ).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
     const advice = 'run `funkctl status` for the reason; `funkctl members` works without a leader';
     throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
   });
-  const { nodeId, leaderId, nodes } = answer;
+  const { nodeId, leaderId } = answer;
+  const nodes = answer.nodes.map((node) => ({ ...node, isDrained: status.drainedNodes.includes(node.nodeId) }));
   if (options.json) return printJson({ nodeId, leaderId, nodes });
   printTable([
     [' ', 'Node ID', 'Raft', 'Serf'],
-    ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, node.serfState]),
+    ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, memberState(node)]),
   ]);
   printLine('');
   // In the words of clusterfunk.

@@ -39,6 +39,7 @@ function pairsOf(status: NodeStatus): [string, string][] {
     ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, raftCount)]] satisfies [string, string][])),
     ...sizePairs(status),
     ['Shards', shardsText(status)],
+    ...drainedPairs(status),
     // A feature that is off only because nothing has needed it yet is not worth a line.
     ...status.features
       .filter(({ isOn, lagging }) => isOn || lagging.length > 0)
@@ -102,6 +103,11 @@ function sizePairs({ minVoters, shrunkFrom, voterCount }: NodeStatus): [string, 
   const pairs: [string, string][] = minVoters === 0 ? [] : [['Min. voters', String(minVoters)]];
   const shrunk = `from ${shrunkFrom} voters to ${voterCount}, to keep the quorum while nodes were stopped; it grows again when nodes return`;
   return shrunkFrom === 0 ? pairs : [...pairs, ['Shrunk', shrunk]];
+}
+
+function drainedPairs({ drainedNodes, nodeId }: NodeStatus): [string, string][] {
+  const names = drainedNodes.map((node) => (node === nodeId ? `${node} (this node)` : node));
+  return names.length === 0 ? [] : [['Drained', names.join(', ')]];
 }
 
 function shardsText(status: NodeStatus): string {

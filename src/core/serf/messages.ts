@@ -41,7 +41,13 @@ export type SerfInput =
       readonly replay?: boolean;
     }
   /** Replaces all tags of this node and spreads them, with its new address if it has moved. They must have passed `checkTags`. */
-  | { readonly kind: 'setTags'; readonly tags: ReadonlyMap<string, string>; readonly advertise?: Endpoint }
+  | {
+      readonly kind: 'setTags';
+      readonly tags: ReadonlyMap<string, string>;
+      readonly advertise?: Endpoint;
+      /** Also sends the change directly to every member, except in large clusters. */
+      readonly isUrgent?: boolean;
+    }
   /** Graceful leave: leave intent, broadcast, propagation delay. The reply comes at the end, or at the time limit. */
   | { readonly kind: 'leave'; readonly requestId: RequestId }
   | Numbered<GossipRequest>

@@ -328,9 +328,12 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     }
   }
 
-  #setTags({ tags, advertise }: Extract<SerfInput, { kind: 'setTags' }>, now: MonotonicMs): void {
+  #setTags({ tags, advertise, isUrgent }: Extract<SerfInput, { kind: 'setTags' }>, now: MonotonicMs): void {
     const meta = this.#tags.setOwn(tags);
-    this.#stepSwim({ kind: 'setMeta', meta, ...(advertise && { advertise }) }, now);
+    this.#stepSwim(
+      { kind: 'setMeta', meta, ...(advertise && { advertise }), ...(isUrgent && { isDirect: true }) },
+      now,
+    );
   }
 
   #stepSwim(input: SwimInput, now: MonotonicMs): void {

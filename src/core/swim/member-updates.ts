@@ -38,6 +38,9 @@ const REFUTE_INTERVAL_MS = 20;
  */
 const SUSPECT_NOTICES = 6;
 
+/** With more members, only gossip spreads an urgent change of the metadata. */
+const DIRECT_MEMBERS_MAX = 256;
+
 /** A suspect or dead message. */
 export interface Accusation {
   readonly node: string;
@@ -104,6 +107,14 @@ export class MemberUpdates {
     const self = held ?? this.#context.table.insert(claim, this.#context.now);
     this.#adopt(self, claim);
     if (hasMoved && !isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: memberOf(self) });
+  }
+
+  /** Sends this node's metadata to every member without waiting for gossip, which still repairs any loss. */
+  sendSelfDirectly(): void {
+    const { table, isLeaving } = this.#context;
+    const others = [...table.rows()].filter((row) => isPresent(row.state) && !this.#context.isSelf(row.name));
+    if (isLeaving || others.length > DIRECT_MEMBERS_MAX) return;
+    for (const row of others) this.#outbox.send(row.endpoint, aliveMessage(this.self));
   }
 
   /** 8.1. A port of 0 means the default one. */

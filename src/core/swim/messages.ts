@@ -26,7 +26,7 @@ export type SwimInput =
    * Replaces our metadata (Serf's tags) under the next incarnation, and our address if it has changed. The caller has checked that the metadata has
    * at most {@link META_BYTES_MAX}.
    */
-  | { readonly kind: 'setMeta'; readonly meta: Uint8Array; readonly advertise?: Endpoint }
+  | { readonly kind: 'setMeta'; readonly meta: Uint8Array; readonly advertise?: Endpoint; readonly isDirect?: boolean }
   /** Spreads `dead` about this node, from this node. The reply `left` comes when that is spread, without other members at once, or at the time limit. */
   /** `isDirect`: send the leave to every present member, and reply without waiting for gossip. */
   | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }

@@ -228,6 +228,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
         if (input.advertise !== undefined)
           this.#context.config = { ...this.#context.config, advertise: input.advertise };
         this.#memberUpdates.announceSelf(input.meta);
+        if (input.isDirect === true) this.#memberUpdates.sendSelfDirectly();
         break;
       case 'leave':
         this.#leave(input.requestId);

@@ -2,7 +2,8 @@
 import type { HistoryRecord } from '../history.ts';
 
 export interface History {
-  note(record: Omit<HistoryRecord, 'at'>): void;
+  /** `ageMs` backdates the record of something that could not be explained when it happened. */
+  note(record: Omit<HistoryRecord, 'at'>, ageMs?: number): void;
   /** All that is kept, the oldest first. */
   read(): Promise<readonly HistoryRecord[]>;
 }

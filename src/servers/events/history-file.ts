@@ -41,7 +41,7 @@ export class HistoryFile implements History {
     this.#options = options;
   }
 
-  note(record: Omit<HistoryRecord, 'at'>): void {
+  note(record: Omit<HistoryRecord, 'at'>, ageMs = 0): void {
     const at = this.#options.wall();
     const minute = Math.floor(at / MINUTE_MS);
     if (minute !== this.#minute) {
@@ -59,15 +59,16 @@ export class HistoryFile implements History {
     }
     const count = (this.#inMinute.get(record.kind) ?? 0) + 1;
     this.#inMinute.set(record.kind, count);
-    if (count <= RECORDS_PER_MINUTE) this.#add({ at, ...record, text: record.text.slice(0, TEXT_MAX) });
+    if (count <= RECORDS_PER_MINUTE)
+      this.#add({ at: at - Math.floor(ageMs), ...record, text: record.text.slice(0, TEXT_MAX) });
   }
 
   async read(): Promise<readonly HistoryRecord[]> {
     const { folder } = this.#options;
-    if (folder === undefined) return this.#records;
+    if (folder === undefined) return inOrder(this.#records);
     await this.written();
     const texts = await Promise.all([oldFile(folder), newFile(folder)].map(textOf));
-    return [...texts.flatMap(recordsIn), ...this.#records];
+    return inOrder([...texts.flatMap(recordsIn), ...this.#records]);
   }
 
   /** Resolves when all records so far are in the file, or could not be written. */
@@ -119,6 +120,16 @@ export class HistoryFile implements History {
     await appendFile(path, start + text, { mode: 0o600 });
     this.#bytes += Buffer.byteLength(start + text);
   }
+}
+
+/** Moves backdated shard moves to their place. A full sort would mix up the records after the clock was set back. */
+function inOrder(records: readonly HistoryRecord[]): HistoryRecord[] {
+  const ordered: HistoryRecord[] = [];
+  for (const record of records) {
+    const belongsAfter = ({ at }: HistoryRecord): boolean => at <= record.at || at > record.at + MINUTE_MS;
+    ordered.splice(record.kind === 'map' ? ordered.findLastIndex(belongsAfter) + 1 : ordered.length, 0, record);
+  }
+  return ordered;
 }
 
 function newFile(folder: string): string {

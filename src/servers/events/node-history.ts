@@ -3,21 +3,30 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import { TAG_APPLICATION } from '../../model/tags.ts';
-import { type ShardMap, sharedShards } from '../../model/shard-map.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import { ShardMoves } from '../../model/shard-moves.ts';
 
 type Note = Omit<HistoryRecord, 'at'>;
 
 /** A refused retry repeats its warning. */
 const REPEATED_MS = 60_000;
 const WARNINGS_MAX = 256;
-const NAMED_MAX = 5;
 
 /** Keeps a history from now on. Returns the function that ends it. */
 export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe'>, history: History): () => void {
-  let map = handle.view().shardMap;
-  /** As this node found them while it led: gossip notices seconds later. */
-  const silent = new Set<string>();
+  const start = handle.view();
+  const moves = new ShardMoves(() => handle.view(), start);
+  let hasMap = start.shardMap !== undefined;
+  /** While the node catches up: the latest record of each kind that describes the replicated state. */
+  const latest = new Map<NodeEvent['kind'], Note>();
+  let timer: NodeJS.Timeout | undefined;
+  const noteMoves = (until: number): void => {
+    clearTimeout(timer);
+    for (const { at, what, node, moved, text } of moves.take(until))
+      history.note({ kind: 'map', what, ...(node !== undefined && { node }), moved, text }, handle.now() - at);
+    const waitMs = moves.nextDeadline() - handle.now();
+    if (Number.isFinite(waitMs)) timer = setTimeout(() => noteMoves(handle.now()), waitMs).unref();
+  };
   const warned = new Map<string, number>();
   const isRepeated = (text: string): boolean => {
     const now = handle.now();
@@ -26,40 +35,54 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
     warned.set(text, now);
     return last !== undefined && now - last < REPEATED_MS;
   };
-  return handle.subscribe((event) => {
+  const unsubscribe = handle.subscribe((event) => {
     if (event.kind === 'warning' && isRepeated(event.text)) return;
-    if (event.kind === 'roleChanged') silent.clear();
-    if (event.kind === 'livenessChanged' && event.alive) silent.delete(event.node);
-    if (event.kind === 'livenessChanged' && !event.alive) silent.add(event.node);
-    const note =
-      event.kind === 'shardMapChanged' ? mapNote(map, event.map, conditionIn(handle, silent)) : noteOf(event);
-    if (event.kind === 'shardMapChanged') map = event.map;
+    moves.onEvent(event, handle.now());
+    let note = noteOf(event, handle);
+    if (event.kind === 'shardMapChanged' && (!hasMap || !moves.isCaughtUp)) {
+      const { shardCount, owners } = event.map;
+      const text = `first shard map seen by this node: ${shardCount} shards on ${owners.length} nodes`;
+      note = { kind: 'map', what: 'first', text };
+      hasMap = true;
+    }
+    if (moves.isCaughtUp) {
+      for (const held of latest.values()) history.note(held);
+      latest.clear();
+    } else if (note !== undefined && (event.kind === 'shardMapChanged' || event.kind === 'configurationChanged')) {
+      latest.set(event.kind, note);
+      return;
+    } else if (event.kind === 'restartPermitChanged') return;
+    else note = discoveryNote(event, start) ?? note;
+    noteMoves(event.kind === 'stopped' ? Number.POSITIVE_INFINITY : handle.now());
     if (note !== undefined) history.note(note);
   });
-}
-
-/** `hung`: the node lives, and the application beside it fails its check. `unsure`: only a leader knows at once whether a node that has lost its shards is dead. */
-type Condition = 'dead' | 'left' | 'hung' | 'alive' | 'unsure';
-type ConditionOf = (node: string) => Condition;
-
-function conditionIn(handle: Pick<NodeHandle, 'view'>, silent: ReadonlySet<string>): ConditionOf {
-  const { members, role } = handle.view();
-  return (node) => {
-    const member = members.find(({ name }) => name === node);
-    const status = member?.status;
-    if (status === 'left' || status === 'leaving') return 'left';
-    if (status === 'failed' || status === undefined || silent.has(node)) return 'dead';
-    if (member?.tags.get(TAG_APPLICATION) === 'down') return 'hung';
-    return role === 'Leader' ? 'alive' : 'unsure';
+  return () => {
+    unsubscribe();
+    noteMoves(Number.POSITIVE_INFINITY);
   };
 }
 
-function noteOf(event: NodeEvent): Note | undefined {
+/** The members and the leader that a starting node finds may have joined or been elected long before. */
+function discoveryNote(event: NodeEvent, { id }: NodeView): Note | undefined {
+  if (event.kind === 'memberJoined' && event.member.name !== id) {
+    const node = event.member.name;
+    return { kind: 'member', what: 'found', node, text: `this node found member ${node}` };
+  }
+  if (event.kind !== 'leaderChanged' || event.leader === id) return undefined;
+  const { leader: node, term } = event;
+  return { kind: 'leader', what: 'found', node, text: `this node found the leader, ${node}, in term ${term}` };
+}
+
+function noteOf(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | undefined {
   switch (event.kind) {
     case 'memberJoined':
       return { kind: 'member', what: 'joined', node: event.member.name, text: `${event.member.name} joined` };
-    case 'memberLeft':
-      return { kind: 'member', what: 'left', node: event.member.name, text: `${event.member.name} left gracefully` };
+    case 'memberLeft': {
+      const node = event.member.name;
+      const isRemoved = handle.view().members.some((member) => member.name === node && member.isRemoved);
+      const text = `${node} ${isRemoved ? 'was removed from the cluster' : 'left gracefully'}`;
+      return { kind: 'member', what: 'left', node, text };
+    }
     case 'memberFailed':
       return {
         kind: 'member',
@@ -124,77 +147,3 @@ const HEALTH_TEXTS = {
   disk: "writes to this node's disk are stalling",
   loop: "this node's event loop is lagging: the machine is overloaded",
 } as const;
-
-/** What has moved, and why: by who is gone from the map and who is new in it. */
-function mapNote(before: ShardMap | undefined, after: ShardMap, conditionOf: ConditionOf): Note {
-  const shards = after.shardCount;
-  if (before === undefined) {
-    const text = `first shard map seen by this node: ${shards} shards on ${after.owners.length} nodes`;
-    return { kind: 'map', what: 'first', text };
-  }
-  const moved = movedBetween(before, after);
-  const has = ({ owners }: ShardMap, node: string, boot: number): boolean =>
-    owners.some((owner) => owner.node === node && owner.boot === boot);
-  const gone = before.owners.filter(({ node, boot }) => !has(after, node, boot)).map(({ node }) => node);
-  const come = after.owners.filter(({ node, boot }) => !has(before, node, boot)).map(({ node }) => node);
-  const { what, text, node } = causeOf(gone, come, conditionOf);
-  const who = node === undefined ? {} : { node };
-  const resize = moved === 0 ? resizeText(before, after) : undefined;
-  return {
-    kind: 'map',
-    what,
-    ...who,
-    moved,
-    text: resize ?? `${moved} of ${shards} shards changed owner: ${text}`,
-  };
-}
-
-function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap): string | undefined {
-  if (nextShardCount === before.nextShardCount) return undefined;
-  if (nextShardCount !== undefined) return `the number of shards is changing from ${shardCount} to ${nextShardCount}`;
-  return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
-}
-
-function causeOf(
-  gone: readonly string[],
-  come: readonly string[],
-  conditionOf: ConditionOf,
-): { readonly what: string; readonly text: string; readonly node?: string | undefined } {
-  const restarted = gone.filter((node) => come.includes(node));
-  const lost = (condition: Condition): string[] =>
-    gone.filter((node) => !restarted.includes(node) && conditionOf(node) === condition);
-  const joined = come.filter((node) => !restarted.includes(node));
-  const causes = [
-    { what: 'death', nodes: lost('dead'), text: 'failed' },
-    { what: 'left', nodes: lost('left'), text: 'left' },
-    { what: 'drain', nodes: lost('hung'), text: 'has an application that is failing its health check' },
-    {
-      what: 'drain',
-      nodes: lost('alive'),
-      text: 'is stopping, was drained or excluded, or renewed its lease too late',
-    },
-    { what: 'lease', nodes: lost('unsure'), text: 'failed, is stopping, or was drained or excluded' },
-    { what: 'joined', nodes: joined, text: 'new' },
-    { what: 'joined', nodes: restarted, text: 'restarted' },
-  ].filter(({ nodes }) => nodes.length > 0);
-  const [first] = causes;
-  if (first === undefined) return { what: 'balance', text: 'rebalancing, or changed settings' };
-  const text = causes.map((cause) => `${namesOf(cause.nodes)} ${cause.text}`).join('; ');
-  return { what: first.what, text, node: first.nodes[0] };
-}
-
-function namesOf(nodes: readonly string[]): string {
-  const more = nodes.length > NAMED_MAX ? ` and ${nodes.length - NAMED_MAX} more` : '';
-  return nodes.slice(0, NAMED_MAX).join(', ') + more;
-}
-
-function movedBetween(before: ShardMap, after: ShardMap): number {
-  let moved = 0;
-  for (const shared of sharedShards(before, after))
-    for (let at = 0; at < shared.count; at++) {
-      const was = before.owners[before.ownerOf[shared.before + at] ?? -1];
-      const is = after.owners[after.ownerOf[shared.after + at] ?? -1];
-      if (was?.node !== is?.node) moved += 1;
-    }
-  return moved;
-}

@@ -5,6 +5,7 @@ import { nodeIdOf } from '../../model/ids.ts';
 import type { Configuration } from '../../model/log.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
+import { TAG_DRAINED } from '../../model/tags.ts';
 import { NotOperationalError } from '../../api/management/errors.ts';
 
 export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';
@@ -13,7 +14,10 @@ export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';
 export const NOT_OPERATIONAL = 'Cluster is not in operational state';
 
 export function requireOperational(view: NodeView): void {
-  if (view.state !== 'Operational') throw new NotOperationalError(NOT_OPERATIONAL);
+  // A drained node can stay in the state Draining for days, and it may even be the leader.
+  const own = view.state === 'Draining' ? view.members.find(({ name }) => name === view.id) : undefined;
+  const isDrained = own?.tags.has(TAG_DRAINED) === true && view.leader !== undefined;
+  if (view.state !== 'Operational' && !isDrained) throw new NotOperationalError(NOT_OPERATIONAL);
 }
 
 /** Every Raft member by node id. In a joint configuration a node of either half votes. */

@@ -9,7 +9,7 @@ import type { NodeRole } from '../../model/node-state.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { RestartPermit } from '../../model/restart-permit.ts';
 import { NO_STANDBY, type ShardMap } from '../../model/shard-map.ts';
-import { TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/tags.ts';
+import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/tags.ts';
 import { aliveCount, raftStates, shardCounts } from './clusterfunk-messages.ts';
 import { encodeMap } from '../../wire/sharding/map-image.ts';
 import { endpointOf } from './endpoint-directory.ts';
@@ -21,6 +21,7 @@ export function statusMessage(view: NodeView, now: number): Status {
   const map = view.shardMap;
   const own = map?.owners.findIndex((owner) => owner.node === view.id && owner.boot === view.boot) ?? -1;
   const raft = [...raftStates(view.configuration).values()];
+  const drainedNodes = view.members.filter(isDrained).map(({ name }) => name);
   return {
     nodeId: view.id,
     stamp: view.stamp,
@@ -56,6 +57,8 @@ export function statusMessage(view: NodeView, now: number): Status {
     ailment: view.ailment ?? '',
     features: (view.features ?? []).map((feature) => ({ ...feature, lagging: [...feature.lagging] })),
     isRemoved: view.isRemoved === true,
+    isDrained: drainedNodes.includes(view.id),
+    drainedNodes,
     waiting: view.waiting === undefined ? null : waitingMessage(view.waiting, now),
     endpoints: [...view.endpoints].map(([name, endpoint]) => ({ name, value: formatEndpoint(endpoint) })),
   };
@@ -104,7 +107,12 @@ export function memberMessage(view: NodeView, member: MemberView, now: number): 
     managementAddress: endpointOf(member, TAG_EP_MANAGEMENT),
     tagsIncomplete: !member.tagsComplete,
     isRemoved: (isSelf ? view : member).isRemoved === true,
+    isDrained: isDrained(member),
   };
+}
+
+function isDrained({ status, tags }: MemberView): boolean {
+  return status === 'alive' && tags.has(TAG_DRAINED);
 }
 
 export interface ShardMapParts {

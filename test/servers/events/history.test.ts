@@ -9,7 +9,7 @@ import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { HistoryFile } from '../../../src/servers/events/history-file.ts';
 import { keepHistory } from '../../../src/servers/events/node-history.ts';
-import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'funk-history-'));
 after(() => rmSync(folder, { recursive: true }));
@@ -29,7 +29,10 @@ function mapOf(owners: readonly string[], ownerOf: readonly number[]): ShardMap 
   };
 }
 
-function collecting(): { readonly handle: FakeNodeHandle; readonly notes: Omit<HistoryRecord, 'at'>[] } {
+function collecting(holdsLease = true): {
+  readonly handle: FakeNodeHandle;
+  readonly notes: Omit<HistoryRecord, 'at'>[];
+} {
   const members = [
     { name: 'n1' },
     { name: 'n2' },
@@ -37,7 +40,7 @@ function collecting(): { readonly handle: FakeNodeHandle; readonly notes: Omit<H
     { name: 'n4', tags: { 'fn.app': 'down' } },
   ];
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
-  handle.change({ shardMap: undefined });
+  handle.change({ shardMap: undefined, holdsLease });
   const notes: Omit<HistoryRecord, 'at'>[] = [];
   keepHistory(handle, { note: (record) => notes.push(record), read: () => Promise.resolve([]) });
   return { handle, notes };
@@ -56,6 +59,8 @@ describe('the history of a node', () => {
     tell(mapOf(['n1', 'n2:3'], [0, 1, 0, 1]));
     tell(mapOf(['n1', 'n2:3'], [0, 1, 1, 1]));
     tell(mapOf(['n1'], [0, 0, 0, 0]));
+    const drained = fakeMember({ name: 'n2', tags: { 'fn.drained': 'yes' } });
+    handle.emit({ kind: 'memberUpdated', member: drained });
     assert.deepEqual(
       notes.map(({ what, node, moved }) => [what, node, moved]),
       [
@@ -68,13 +73,42 @@ describe('the history of a node', () => {
         ['drain', 'n2', 3],
       ],
     );
-    assert.match(notes.at(-1)?.text ?? '', /n2 is stopping, was drained or excluded, or renewed its lease too late$/);
+    assert.match(notes.at(-1)?.text ?? '', /n2 was drained$/);
     tell(mapOf(['n1', 'n4'], [0, 1, 0, 1]));
     tell(mapOf(['n1'], [0, 0, 0, 0]));
-    assert.match(notes.at(-1)?.text ?? '', /2 of 4 shards.*n4 has an application that is failing its health check$/);
+    assert.match(notes.at(-1)?.text ?? '', /2 of 4 shards.*n4 failed its application check$/);
     handle.change({ role: 'Follower' });
     tell(mapOf(['n2'], [0, 0, 0, 0]));
-    assert.match(notes.at(-1)?.text ?? '', /4 of 4 shards.*n1 failed, is stopping, or was drained or excluded; n2 new/);
+    handle.emit({ kind: 'stopped', reason: 'on request', exitCode: 0 });
+    assert.match(notes.at(-2)?.text ?? '', /4 of 4 shards.*n1 lost its shards without reporting a cause; n2 restarted/);
+  });
+
+  it('does not record the past that a restarted node catches up on', () => {
+    const { handle, notes } = collecting(false);
+    const [n1, n2] = ['n1', 'n2'] as [NodeId, NodeId];
+    handle.emit({ kind: 'memberJoined', member: fakeMember({ name: n2 }) });
+    handle.emit({ kind: 'leaderChanged', leader: n2, term: handle.view().term });
+    for (const voters of [[n1], [n1, n2]]) {
+      handle.emit({ kind: 'configurationChanged', voters, learners: [] });
+      handle.emit({ kind: 'restartPermitChanged', permit: undefined });
+      handle.emit({ kind: 'shardMapChanged', map: mapOf(voters, [0, voters.length - 1]) });
+    }
+    handle.emit({ kind: 'leaseGained' });
+    assert.deepEqual(
+      notes.map(({ kind, what = '' }) => `${kind} ${what}`),
+      ['member found', 'leader found', 'voters ', 'map first', 'node leaseGained'],
+    );
+    assert.match(notes[2]?.text ?? '', /n1, n2$/);
+  });
+
+  it('lists a move that was explained late at the time when it happened', async () => {
+    const history = new HistoryFile({ folder: undefined, wall: () => 5_000, onFailure: assert.fail });
+    history.note({ kind: 'member', text: 'n2 is not responding' });
+    history.note({ kind: 'map', text: 'n2 failed' }, 3_000);
+    assert.deepEqual(
+      (await history.read()).map(({ at, kind }) => `${at} ${kind}`),
+      ['2000 map', '5000 member'],
+    );
   });
 
   it('has a repeated warning once', () => {

@@ -80,8 +80,8 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const advice = input.isApplicationDown
     ? application
     : hold !== undefined && hold.until > now
-      ? `this node failed ${hold.deaths} times in five minutes (it was down, or too slow ` +
-        `to renew its lease): the leader ${leader} will not assign it shards for another ` +
+      ? `this node failed ${hold.deaths} times in five minutes ` +
+        `to renew its lease: the leader ${leader} will not assign it shards for another ` +
         `${Math.ceil((hold.until - now) / 1_000)} s (--flap-hold)`
       : `the leader ${leader} has not assigned shards to this node ` +
         `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${leader} for the cause`;

@@ -5,7 +5,7 @@ import type { Endpoint } from '../../../model/endpoint.ts';
 import type { GossipRequest } from '../../../model/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
-import { TAG_REMOVED } from '../../../model/tags.ts';
+import { TAG_DRAINED, TAG_REMOVED } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../messages.ts';
@@ -69,6 +69,15 @@ export class Gossip {
     const { peers } = this.#context;
     peers.setTags(peers.tagsWith(changes));
     this.step({ kind: 'setTags', tags: new Map(peers.tags) }, now, effects);
+  }
+
+  /** The change is urgent: other nodes need it to explain the shard map that follows within milliseconds. */
+  publishDrained(isDrained: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { peers, serf } = this.#context;
+    const tags = peers.tagsWith(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]));
+    // If the application's tags leave no space, the node is drained without the mark.
+    if (serf.checkTags(tags) === undefined && peers.setTags(tags))
+      this.step({ kind: 'setTags', tags, isUrgent: true }, now, effects);
   }
 
   /** For a caller, who gets a reply. */

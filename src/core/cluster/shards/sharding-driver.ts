@@ -379,8 +379,8 @@ export class ShardingDriver {
         const seconds = Math.ceil(forMs / 1_000);
         this.#context.shardHolds.onHeld(node, { deaths, until: now + forMs }, now);
         warn(
-          `node ${node} failed ${deaths} times in five minutes (it was down, or too slow to ` +
-            `renew its lease): it will not be assigned shards for ${seconds} s`,
+          `node ${node} failed ${deaths} times in five minutes to renew its lease: ` +
+            `it will not be assigned shards for ${seconds} s`,
           effects,
         );
         return;

@@ -72,6 +72,7 @@ export class GracefulLeave {
     }
     this.#isDraining = true;
     this.#drains.add(requestId);
+    if (this.#steps === undefined) this.#context.gossip.publishDrained(true, now, effects);
     this.#context.ownMember.shardingDriver.step({ kind: 'drain' }, now, effects);
   }
 
@@ -84,6 +85,7 @@ export class GracefulLeave {
     this.#isDraining = false;
     for (const waiting of this.#drains) reply(waiting, refusal('REFUSED', 'the drain was cancelled'), effects);
     this.#drains.clear();
+    this.#context.gossip.publishDrained(false, now, effects);
     this.#context.ownMember.shardingDriver.undrain(now, effects);
     reply(requestId, { kind: 'done', count: 1 }, effects);
   }

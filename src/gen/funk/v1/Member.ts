@@ -17,6 +17,7 @@ export interface Member {
   'managementAddress'?: (string);
   'tagsIncomplete'?: (boolean);
   'isRemoved'?: (boolean);
+  'isDrained'?: (boolean);
 }
 
 export interface Member__Output {
@@ -33,4 +34,5 @@ export interface Member__Output {
   'managementAddress': (string);
   'tagsIncomplete': (boolean);
   'isRemoved': (boolean);
+  'isDrained': (boolean);
 }

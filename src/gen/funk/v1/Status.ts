@@ -50,6 +50,8 @@ export interface Status {
   'isRemoved'?: (boolean);
   'minVoters'?: (number);
   'shrunkFrom'?: (number);
+  'isDrained'?: (boolean);
+  'drainedNodes'?: (string)[];
 }
 
 export interface Status__Output {
@@ -94,4 +96,6 @@ export interface Status__Output {
   'isRemoved': (boolean);
   'minVoters': (number);
   'shrunkFrom': (number);
+  'isDrained': (boolean);
+  'drainedNodes': (string)[];
 }

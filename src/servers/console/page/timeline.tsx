@@ -12,7 +12,7 @@ const ASK_MS = 15_000;
 /** The node writes down what the page has seen a moment ago. */
 const SOON_MS = 300;
 /** Answers overlap by this. */
-const OVERLAP_MS = 3_000;
+const OVERLAP_MS = 20_000;
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
 export function Timeline(): JSX.Element {

@@ -19,10 +19,10 @@ export function isBad({ kind, what }: ToldEvent): boolean {
 
 /** Adds what is new. The newest come last; answers overlap. */
 export function withEvents(known: readonly ToldEvent[], told: readonly ToldEvent[]): readonly ToldEvent[] {
-  const last = known.at(-1)?.atMs ?? 0;
-  const recent = new Set(known.slice(-100).map(keyOf));
-  const added = told.filter((event) => event.atMs >= last && !recent.has(keyOf(event)));
-  return added.length === 0 ? known : [...known, ...added].slice(-EVENTS_MAX);
+  const keys = new Set(known.map(keyOf));
+  // A shard move is recorded once its cause is known, so it can be older than events that are already listed.
+  const added = told.filter((event) => !keys.has(keyOf(event)));
+  return added.length === 0 ? known : [...known, ...added].sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX);
 }
 
 function keyOf({ atMs, text }: ToldEvent): string {

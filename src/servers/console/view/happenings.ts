@@ -1,4 +1,5 @@
 /** What has happened between two pictures of a cluster, in words for the timeline. */
+import { TAG_DRAINED } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import { bareOwners, type Picture, type ShardPicture } from './picture.ts';
 import { countText } from './times.ts';
@@ -28,7 +29,7 @@ export function happenedBetween(before: Picture | undefined, after: Picture): re
     ...memberLines(before, after).map(([text, isBad]) => tell('member', text, isBad)),
     ...leaderLines(before, after).map(([text, isBad]) => tell('leader', text, isBad)),
     ...voterLines(before, after).map((text) => tell('voters', text)),
-    ...mapLines(before.map, after.map).map((text) => tell('map', text)),
+    ...mapLines(before.map, after).map((text) => tell('map', text)),
     ...nodeLines(before, after).map(([text, isBad]) => tell('node', text, isBad)),
     ...permitLines(before, after).map((text) => tell('permit', text)),
   ];
@@ -90,7 +91,7 @@ function voterLines({ node: old }: Picture, { node }: Picture): string[] {
   ];
 }
 
-function mapLines(old: ShardPicture | undefined, map: ShardPicture | undefined): string[] {
+function mapLines(old: ShardPicture | undefined, { map, members }: Picture): string[] {
   if (map === undefined || map.version === old?.version) return [];
   if (old === undefined) return [`${countText(map.shardCount)} shards have their first owners`];
   if (map.shardCount !== old.shardCount || map.nextShardCount !== old.nextShardCount)
@@ -102,10 +103,9 @@ function mapLines(old: ShardPicture | undefined, map: ShardPicture | undefined):
   const moved = movedBetween(old, map).length;
   if (moved === 0) return [];
   const bare = bareOwners(old, map);
-  const why =
-    bare.length === 0
-      ? ''
-      : `: ${bare.slice(0, MEMBERS_MAX).join(', ')} ${bare.length === 1 ? 'serves' : 'serve'} none now`;
+  const isDrained = (node: string): boolean => members.some(({ name, tags }) => name === node && TAG_DRAINED in tags);
+  const [one, many] = bare.every(isDrained) ? ['was drained', 'were drained'] : ['serves none now', 'serve none now'];
+  const why = bare.length === 0 ? '' : `: ${bare.slice(0, MEMBERS_MAX).join(', ')} ${bare.length === 1 ? one : many}`;
   return [`${countText(moved)} ${moved === 1 ? 'shard has' : 'shards have'} a new owner${why}`];
 }
 

@@ -31,6 +31,15 @@ describe('what happened between two pictures', () => {
     ]);
   });
 
+  it('names a drain as the cause of a move', () => {
+    const members = [{ name: 'n1' }, { name: 'n2', tags: { 'fn.drained': 'yes' } }, { name: 'n3' }];
+    const drained = fakeView({ id: 'n1', members }).members;
+    assert.match(
+      linesAfter({ members: drained, shardMap: fakeShardMap(['n1', 'n3'], 100, 50) }).join(),
+      /n2 was drained/,
+    );
+  });
+
   it('tells of members one by one, and of many in one line', () => {
     const failed = (names: readonly string[]): NodeView['members'] =>
       view.members.map((member) => (names.includes(member.name) ? { ...member, status: 'failed' } : member));

@@ -38,7 +38,7 @@ describe('the picture of a cluster', () => {
     const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
     const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
     assert.deepEqual(after && findingsOf(factsOf(after)).map(({ text }) => text), [
-      '33 of 99 shards have lost their owner and are being reassigned.',
+      '33 of 99 shards are not served.',
       'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
     ]);
   });

@@ -1,0 +1,283 @@
+/**
+ * Explains why shards moved, for the event history and the log. The log entries of a shard map carry no cause, so it is
+ * derived from gossip, the shard settings and the leader's liveness checks. Gossip can report a stop or a failure
+ * seconds after the map, so a move is held back until its cause is known.
+ */
+import type { NodeEvent } from './node-event.ts';
+import type { NodeView } from './node-view.ts';
+import { type Owner, type ShardMap, sharedShards } from './shard-map.ts';
+import { TAG_APPLICATION, TAG_DRAINED } from './tags.ts';
+
+/** Gossip normally confirms a failure well within this time. */
+export const CAUSE_WAIT_MS = 15_000;
+/** Beyond this number of waiting moves, the oldest is reported with what is known. */
+const WAITING_MAX = 64;
+/** Beyond this number of nodes without shards, the oldest is forgotten, and its return is reported as a join. */
+const ABSENT_MAX = 4_096;
+const NAMED_MAX = 5;
+
+/** For each cause of a node: `what` as in `funk.v1.ClusterEvent`, and the text for one node and for several. */
+const NODE_CAUSES = {
+  failed: ['death', 'failed', 'failed'],
+  removed: ['left', 'was removed from the cluster', 'were removed from the cluster'],
+  stopped: ['left', 'was stopped', 'were stopped'],
+  drained: ['drain', 'was drained', 'were drained'],
+  excluded: ['drain', 'was excluded in the shard settings', 'were excluded in the shard settings'],
+  applicationFailed: ['drain', 'failed its application check', 'failed their application checks'],
+  leaseExpired: ['lease', 'did not renew its lease in time', 'did not renew their leases in time'],
+  unknown: ['lease', 'lost its shards without reporting a cause', 'lost their shards without reporting a cause'],
+  joined: ['joined', 'joined', 'joined'],
+  restarted: ['joined', 'restarted', 'restarted'],
+  undrained: ['joined', 'was undrained', 'were undrained'],
+  included: ['joined', 'is no longer excluded', 'are no longer excluded'],
+  applicationRecovered: ['joined', 'passes its application check again', 'pass their application checks again'],
+  returned: ['joined', 'is back', 'are back'],
+} as const;
+
+type NodeCause = keyof typeof NODE_CAUSES;
+
+/** The cause of a move that gives shards back to the same process, by the reason why it lost them. */
+const RETURN_CAUSES: Readonly<Partial<Record<NodeCause, NodeCause>>> = {
+  drained: 'undrained',
+  excluded: 'included',
+  applicationFailed: 'applicationRecovered',
+};
+
+export interface ShardMove {
+  readonly version: number;
+  /** When the map became active on this node, in monotonic milliseconds. */
+  readonly at: number;
+  readonly moved: number;
+  /** The first cause, if there are several. */
+  readonly cause: NodeCause | 'rebalanced' | 'settingsChanged' | 'resized';
+  readonly what: string;
+  /** The node that `cause` is about. */
+  readonly node: string | undefined;
+  readonly text: string;
+}
+
+interface WaitingMove {
+  readonly at: number;
+  readonly version: number;
+  readonly moved: number;
+  readonly shardCount: number;
+  readonly resizeText: string | undefined;
+  readonly hasNewSettings: boolean;
+  readonly causes: Map<string, NodeCause>;
+  /** Owners that are not in the new map, and whose cause is not known yet. */
+  readonly unexplained: Map<string, Owner>;
+  /** Owners that gave away a part of their shards under a move cap, which may be the beginning of a stop. */
+  readonly shrinking: Set<string>;
+}
+
+export class ShardMoves {
+  readonly #view: () => NodeView;
+  readonly #waiting: WaitingMove[] = [];
+  /** Nodes that failed this node's liveness checks while it was the leader. */
+  readonly #silent: Set<string> = new Set();
+  /** Why nodes have no shards. `boot` is undefined if this node never saw them own any. */
+  readonly #absent: Map<string, { readonly cause: NodeCause; readonly boot: number | undefined }> = new Map();
+  #map: ShardMap | undefined;
+  #isCaughtUp: boolean;
+
+  constructor(view: () => NodeView, start?: NodeView) {
+    this.#view = view;
+    this.#map = start?.shardMap;
+    this.#isCaughtUp = start?.holdsLease === true;
+  }
+
+  /**
+   * False while a node that has just started applies entries from the past. Its first lease proves that it has the
+   * current shard map. A non-member gets no lease, and has caught up when it has found the cluster.
+   */
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp;
+  }
+
+  /** When {@link take} must be called at the latest. Infinity if no move is waiting. */
+  nextDeadline(): number {
+    return (this.#waiting[0]?.at ?? Number.POSITIVE_INFINITY) + CAUSE_WAIT_MS;
+  }
+
+  onEvent(event: NodeEvent, now: number): void {
+    switch (event.kind) {
+      case 'leaseGained':
+        this.#isCaughtUp = true;
+        return;
+      case 'stateChanged':
+        this.#isCaughtUp ||= event.to === 'Operational' && this.#view().kind === 'non-member';
+        return;
+      case 'roleChanged':
+        this.#silent.clear();
+        return;
+      case 'livenessChanged':
+        if (event.alive) this.#silent.delete(event.node);
+        else this.#silent.add(event.node);
+        break;
+      case 'shardMapChanged':
+        if (this.#map !== undefined && this.#isCaughtUp) this.#onMap(this.#map, event.map, now);
+        this.#map = event.map;
+        break;
+      case 'memberJoined':
+      case 'memberUpdated':
+        if (event.member.tags.has(TAG_DRAINED)) this.#explain(event.member.name, 'drained');
+        break;
+      case 'memberLeft':
+      case 'memberFailed':
+        break;
+      default:
+        return;
+    }
+    this.#lookForCauses();
+  }
+
+  /** Returns the moves that are explained or have waited long enough, oldest first. Pass Infinity to get all. */
+  take(now: number): ShardMove[] {
+    const moves: ShardMove[] = [];
+    for (let [move] = this.#waiting; move !== undefined; [move] = this.#waiting) {
+      const isOpen = move.unexplained.size > 0 || (move.causes.size === 0 && move.shrinking.size > 0);
+      if (isOpen && now < this.nextDeadline() && this.#waiting.length <= WAITING_MAX) break;
+      for (const node of move.unexplained.keys()) move.causes.set(node, 'unknown');
+      this.#waiting.shift();
+      moves.push(describeMove(move));
+    }
+    return moves;
+  }
+
+  #onMap(before: ShardMap, after: ShardMap, now: number): void {
+    const view = this.#view();
+    const { version: settingsVersion = 0, moveCap = 0 } = view.shardSettings ?? {};
+    const { moved, losers } = compareMaps(before, after);
+    const move: WaitingMove = {
+      at: now,
+      version: after.version,
+      moved,
+      shardCount: after.shardCount,
+      resizeText: moved === 0 ? resizeText(before, after) : undefined,
+      hasNewSettings: settingsVersion > before.version && settingsVersion < after.version,
+      causes: new Map(),
+      unexplained: new Map(),
+      shrinking: new Set(),
+    };
+    const formerBoots = new Map(before.owners.map(({ node, boot }) => [node, boot]));
+    for (const { node, boot } of after.owners) {
+      const formerBoot = formerBoots.get(node);
+      if (formerBoot === undefined) move.causes.set(node, this.#causeOfArrival(node, boot));
+      else if (formerBoot !== boot) move.causes.set(node, 'restarted');
+    }
+    const remaining = new Set(after.owners.map(({ node }) => node));
+    const causeOfLoss = this.#causesOfLoss(view);
+    for (const owner of before.owners) {
+      const { node, boot } = owner;
+      if (!remaining.has(node)) {
+        move.unexplained.set(node, owner);
+        this.#noteAbsent(node, 'unknown', boot);
+      } else if (losers.has(node) && moveCap > 0 && !move.causes.has(node)) {
+        const cause = causeOfLoss(node);
+        if (cause === undefined) move.shrinking.add(node);
+        else move.causes.set(node, cause);
+      }
+    }
+    this.#waiting.push(move);
+  }
+
+  /** The return of a node also explains an earlier loss of which gossip reported nothing. */
+  #causeOfArrival(node: string, boot: number): NodeCause {
+    for (const { unexplained, causes } of this.#waiting) {
+      const owner = unexplained.get(node);
+      if (owner === undefined) continue;
+      unexplained.delete(node);
+      causes.set(node, owner.boot === boot ? 'leaseExpired' : 'failed');
+    }
+    const absent = this.#absent.get(node);
+    this.#absent.delete(node);
+    if (absent === undefined) return 'joined';
+    return (absent.boot ?? boot) === boot ? (RETURN_CAUSES[absent.cause] ?? 'returned') : 'restarted';
+  }
+
+  #lookForCauses(): void {
+    const nodes = this.#waiting.flatMap(({ unexplained, shrinking }) => [...unexplained.keys(), ...shrinking]);
+    if (nodes.length === 0) return;
+    const causeOfLoss = this.#causesOfLoss(this.#view());
+    for (const node of new Set(nodes)) {
+      const cause = causeOfLoss(node);
+      if (cause !== undefined) this.#explain(node, cause);
+    }
+  }
+
+  #explain(node: string, cause: NodeCause): void {
+    for (const { unexplained, shrinking, causes } of this.#waiting) {
+      // A node that has failed loses all its shards at once, so its failure does not explain a partial loss.
+      if (unexplained.delete(node) || (shrinking.delete(node) && cause !== 'failed')) causes.set(node, cause);
+    }
+    if (this.#map?.owners.some((owner) => owner.node === node) !== true)
+      this.#noteAbsent(node, cause, this.#absent.get(node)?.boot);
+  }
+
+  #noteAbsent(node: string, cause: NodeCause, boot: number | undefined): void {
+    this.#absent.set(node, { cause, boot });
+    const [oldest = ''] = this.#absent.keys();
+    if (this.#absent.size > ABSENT_MAX) this.#absent.delete(oldest);
+  }
+
+  #causesOfLoss(view: NodeView): (node: string) => NodeCause | undefined {
+    const members = new Map(view.members.map((member) => [member.name, member]));
+    const excluded = new Set<string>(view.shardSettings?.excluded);
+    return (node) => {
+      const member = members.get(node);
+      const isSelf = node === view.id;
+      if ((isSelf ? view : member)?.isRemoved === true) return 'removed';
+      if (member?.status === 'left' || member?.status === 'leaving') return 'stopped';
+      if (member?.status === 'failed' || this.#silent.has(node)) return 'failed';
+      if (member?.tags.has(TAG_DRAINED) === true) return 'drained';
+      if (isSelf && (view.state === 'Draining' || view.state === 'Stopping')) return 'stopped';
+      if (excluded.has(node)) return 'excluded';
+      if (member?.tags.get(TAG_APPLICATION) === 'down') return 'applicationFailed';
+      return isSelf && !view.holdsLease ? 'leaseExpired' : undefined;
+    };
+  }
+}
+
+function describeMove({ at, version, moved, shardCount, causes, ...move }: WaitingMove): ShardMove {
+  const groups = (Object.keys(NODE_CAUSES) as NodeCause[])
+    .map((cause) => ({ cause, nodes: [...causes.keys()].filter((node) => causes.get(node) === cause) }))
+    .filter(({ nodes }) => nodes.length > 0);
+  const describe = (reason: string): string =>
+    move.resizeText ?? `${moved} of ${shardCount} shards changed owner: ${reason}`;
+  const [first] = groups;
+  if (first === undefined) {
+    const other = move.hasNewSettings ? 'settingsChanged' : 'rebalanced';
+    const text = describe(move.hasNewSettings ? 'the shard settings changed' : 'the shards were rebalanced');
+    const cause = move.resizeText === undefined ? other : 'resized';
+    return { at, version, moved, cause, what: 'balance', node: undefined, text };
+  }
+  const reasons = groups.map(({ cause, nodes }) => `${namesOf(nodes)} ${NODE_CAUSES[cause][nodes.length > 1 ? 2 : 1]}`);
+  const { cause, nodes } = first;
+  return { at, version, moved, cause, what: NODE_CAUSES[cause][0], node: nodes[0], text: describe(reasons.join('; ')) };
+}
+
+function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap): string | undefined {
+  if (nextShardCount === before.nextShardCount) return undefined;
+  if (nextShardCount !== undefined) return `the number of shards is changing from ${shardCount} to ${nextShardCount}`;
+  return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
+}
+
+function namesOf(nodes: readonly string[]): string {
+  const more = nodes.length > NAMED_MAX ? ` and ${nodes.length - NAMED_MAX} more` : '';
+  return nodes.slice(0, NAMED_MAX).join(', ') + more;
+}
+
+/** Counts the shards that went to another node, and collects the nodes that they came from. */
+function compareMaps(before: ShardMap, after: ShardMap): { moved: number; losers: ReadonlySet<string | undefined> } {
+  let moved = 0;
+  const losers = new Set<string | undefined>();
+  for (const shared of sharedShards(before, after))
+    for (let at = 0; at < shared.count; at++) {
+      const was = before.owners[before.ownerOf[shared.before + at] ?? -1];
+      const is = after.owners[after.ownerOf[shared.after + at] ?? -1];
+      if (was?.node === is?.node) continue;
+      moved += 1;
+      losers.add(was?.node);
+    }
+  return { moved, losers };
+}

@@ -1,0 +1,81 @@
+/** `funkctl check`, `funkctl top` and the console give the same cluster the same severity and the same wording. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { findingsIn, type Thresholds, worstOf } from '../../cmd/funkctl/checks.ts';
+import { TopState } from '../../cmd/funkctl/top-screen.ts';
+import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
+import type { NodeView } from '../../src/model/node-view.ts';
+import { type Finding, findingsOf } from '../../src/model/verdict.ts';
+import { factsOf } from '../../src/servers/console/view/picture.ts';
+import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
+import { type FakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
+import { pictureOf } from '../servers/console/view/pictures.ts';
+
+const DAY_MS = 86_400_000;
+const DEFAULTS: Thresholds = {
+  spareVoters: { warning: 1, critical: 0 },
+  unserved: { warning: 1, critical: 1 },
+  clock: { warning: 500, critical: 5_000 },
+  loopDelay: { warning: 100, critical: 1_000 },
+  certificate: { warning: 20 * DAY_MS, critical: 7 * DAY_MS },
+};
+const GRADES = { fault: 'critical', warning: 'warning', notice: 'ok', well: 'ok' } as const;
+
+function statusOf(view: NodeView): NodeStatus {
+  return { ...statusMessage(view, 0), certificateEndsInMs: 0, loopDelayMs: 0 } as unknown as NodeStatus;
+}
+
+function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[]) {
+  const given = [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', ...n3 }];
+  const shardMap = fakeShardMap(owners);
+  const viewAt = (id: string): NodeView => ({ ...fakeView({ id, leader: 'n1', members: given }), shardMap });
+  const view = viewAt('n1');
+  const members = memberMessages(view, 0).map((member, at) => ({
+    ...member,
+    tags: Object.fromEntries(view.members[at]?.tags ?? []),
+  })) as unknown as ClusterMember[];
+  const map = shardMapMessage(shardMap, { parts: 'owners' });
+  const top = new TopState();
+  top.take({ kind: 'status', status: statusOf(view) }, 0);
+  top.take({ kind: 'members', members }, 0);
+  top.take({ kind: 'shardMap', shardMap: map } as WatchChange, 0);
+  const readings = members
+    .filter(({ serfState }) => serfState === 'alive')
+    .map(({ name, tags }) => {
+      const own = { room: tags['fn.storage'] ?? 'enough', ailment: tags['fn.ailment'] ?? '' };
+      const status = { ...statusOf(viewAt(name)), ...own, loopDelayMs: own.ailment === 'loop' ? 300 : 0 };
+      return [name, { status, aheadMs: 0, roundTripMs: 0 }] as const;
+    });
+  const reading = { members, nodes: new Map(readings), owners: map.owners } as Parameters<typeof findingsIn>[0];
+  return {
+    check: findingsIn(reading, DEFAULTS),
+    top: findingsOf(top.facts(0) ?? assert.fail()),
+    page: findingsOf(factsOf(pictureOf(view))),
+  };
+}
+
+describe('check, top and the console', () => {
+  const cases: readonly [string, Finding['severity'], Omit<FakeMember, 'name'>, owners?: string[]][] = [
+    ['a healthy cluster', 'well', {}],
+    ['a drained node', 'notice', { tags: { 'fn.drained': 'yes' } }],
+    ['a nearly full disk', 'warning', { tags: { 'fn.storage': 'low' } }],
+    ['a full disk', 'fault', { tags: { 'fn.storage': 'full' } }],
+    ['a stalled disk', 'fault', { tags: { 'fn.ailment': 'disk' } }],
+    ['an overloaded machine', 'warning', { tags: { 'fn.ailment': 'loop' } }],
+    ['a failing application', 'warning', { tags: { 'fn.app': 'down' } }],
+    ['a failed voter', 'warning', { status: 'failed' }],
+    ['a failed member without a vote', 'warning', { status: 'failed', raft: '' }],
+    ['shards of a failed owner', 'fault', { status: 'failed' }, ['n1', 'n2', 'n3']],
+  ];
+  for (const [name, severity, n3, owners = ['n1', 'n2']] of cases)
+    it(`agree on ${name}`, () => {
+      const { check, top, page } = judge(n3, owners);
+      assert.deepEqual(top, page);
+      assert.equal(top[0].severity, severity);
+      assert.equal(worstOf(check), GRADES[severity]);
+      for (const finding of top.filter((one) => GRADES[one.severity] !== 'ok')) {
+        const same = check.find(({ text }) => text.includes(finding.text.slice(0, -1)));
+        assert.equal(same?.grade, GRADES[finding.severity], finding.text);
+      }
+    });
+});

@@ -1,0 +1,89 @@
+/** Real nodes mark a drained member, and every node reports the cause of each shard move. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
+
+interface HistoryEvent {
+  readonly atMs: number;
+  readonly kind: string;
+  readonly what: string;
+  readonly nodeId: string;
+  readonly text: string;
+}
+
+async function exercise(isSecured: boolean): Promise<void> {
+  await using scratch = new Scratch();
+  const cluster = freshClusterName();
+  // A long lease keeps a busy machine from causing moves of its own.
+  const common = ['--lease', '3s', '--flap-hold', '0s'];
+  const first = [...common, '--bootstrap', ...(isSecured ? ['--secure'] : [])];
+  const n1 = scratch.start({ id: 'n1', cluster, args: first, env: adminEnvironment(scratch) });
+  await n1.waitForState('Operational');
+  const token = isSecured ? ['--token', (await securedStart(scratch, n1)).token] : [];
+  const args = [...common, '--join', await n1.endpoint('ep.serf'), ...token];
+  const n2 = scratch.start({ id: 'n2', cluster, args });
+  let n3 = scratch.start({ id: 'n3', cluster, args });
+  await Promise.all([n1, n2, n3].map((node) => node.operationalUnder({ owners: 3 })));
+
+  const funkctl = async (node: NodeProcess, ...words: readonly string[]): Promise<string> => {
+    const { code, out, err } = await funkctlAsAdmin(scratch, node, ...words);
+    assert.equal(code, 0, out + err);
+    return out;
+  };
+  const history = async (node: NodeProcess): Promise<readonly HistoryEvent[]> =>
+    JSON.parse(await funkctl(node, 'events', '--json')).events;
+  const expectCause = async (cause: string, what: string, act: () => unknown): Promise<void> => {
+    const [leaderFrom, followerFrom] = [n1.lines.length, n2.lines.length];
+    await act();
+    for (const node of [n1, n2]) {
+      const from = node === n1 ? leaderFrom : followerFrom;
+      const { fields } = await node.waitFor(cause, ({ event }) => event === 'shardsMoved', PATIENCE_MS, from);
+      assert.deepEqual([fields['cause'], fields['node']], [cause, 'n3']);
+      const move = (await history(node)).findLast(({ kind }) => kind === 'map');
+      assert.deepEqual([move?.what, move?.nodeId], [what, 'n3']);
+    }
+  };
+  const restart = (): void => {
+    n3 = scratch.start({ id: 'n3', cluster, args });
+  };
+  while (JSON.parse(await funkctl(n2, 'status', '--json')).voterCount < 3) await sleep(100);
+
+  await expectCause('drained', 'drain', () => funkctl(n1, 'drain', 'n3'));
+  for (const command of ['members', 'nodes', 'top']) assert.match(await funkctl(n2, command), /n3 .*alive,drained/);
+  assert.match(await funkctl(n3, 'nodes'), /n3 .*alive,drained/);
+  assert.match(await funkctl(n2, 'status'), /^Drained: +n3$/m);
+  const json = async (command: string) => JSON.parse(await funkctl(n2, command, '--json'));
+  for (const list of [(await json('members')).members, (await json('nodes')).nodes, (await json('top')).facts.members])
+    assert.deepEqual(
+      list.map(({ isDrained }: { isDrained?: boolean }) => isDrained === true),
+      [false, false, true],
+    );
+  assert.deepEqual((await json('status')).drainedNodes, ['n3']);
+  assert.equal(JSON.parse(await funkctl(n3, 'status', '--json')).isDrained, true);
+  await expectCause('undrained', 'joined', () => funkctl(n1, 'undrain', 'n3'));
+  assert.doesNotMatch(await funkctl(n2, 'members'), /drained/);
+
+  await expectCause('stopped', 'left', () => n3.signal('SIGTERM'));
+  await n3.ended;
+  const restartedAt = Date.now();
+  await expectCause('restarted', 'joined', restart);
+  await n3.operationalUnder({ owners: 3 });
+  const sinceRestart = (await history(n3)).filter(({ atMs }) => atMs >= restartedAt);
+  const repeated = sinceRestart.filter(
+    ({ kind, what, nodeId }) =>
+      what === 'elected' || (what === 'joined' && nodeId !== 'n3') || (kind === 'map' && /drain|left/.test(what)),
+  );
+  assert.deepEqual(repeated, []);
+
+  await expectCause('failed', 'death', () => n3.signal('SIGKILL'));
+  await expectCause('restarted', 'joined', restart);
+  await expectCause('removed', 'left', () => funkctl(n1, 'node', 'rm', 'n3'));
+  assert.match((await history(n2)).findLast(({ kind }) => kind === 'member')?.text ?? '', /n3 was removed/);
+}
+
+describe('drained nodes and the causes of shard moves', () => {
+  it('are reported in a plain cluster', () => exercise(false));
+  it('are reported in a secured cluster', () => exercise(true));
+});
