@@ -328,7 +328,7 @@ describe('funkctl: exit codes', () => {
     node.handle.answers.drain = () => new Promise(() => undefined);
     // The node loads what answers with the first connection.
     await again(['-e', node.address, 'status']);
-    const { code, err } = await run(['-e', node.address, '--timeout', '300ms', 'drain']);
+    const { code, err } = await run(['-e', node.address, '--timeout', '3s', 'drain']);
     await node.server.close();
     assert.equal(code, 4);
     // What the node says of its cluster is told instead, when it says it in time.

@@ -93,6 +93,8 @@ function isSame(a: MemberView, b: MemberView): boolean {
   return (
     a.status === b.status &&
     a.tags === b.tags &&
+    a.tagsComplete === b.tagsComplete &&
+    a.isRemoved === b.isRemoved &&
     a.address === b.address &&
     a.versions === b.versions &&
     a.raft === b.raft &&

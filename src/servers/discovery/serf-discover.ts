@@ -147,6 +147,8 @@ export class SerfDiscover implements AsyncDisposable {
       })
       .finally(() => {
         this.#isJoining = false;
+        // Peers that were found during this join would otherwise wait for the next query.
+        if (this.#found.size > 0) this.#join();
       });
   }
 }

@@ -52,6 +52,16 @@ function after(view: NodeView, one: Change): NodeView {
 }
 
 describe('a view on its way to another thread', () => {
+  for (const fields of [{ isRemoved: true }, { tagsComplete: false }])
+    it(`carries a change that affects only ${Object.keys(fields).join()}`, () => {
+      const [sender, receiver] = [new ViewSender(), new ViewReceiver()];
+      const before = fakeView({ id: 'n1' });
+      receiver.take(sender.answer(before, 0));
+      const changed = { ...before, members: before.members.map((member) => ({ ...member, ...fields })) };
+      assert.notDeepEqual(changed, before);
+      assert.deepEqual(receiver.take(sender.answer(changed, receiver.edition)), changed);
+    });
+
   it('arrives as it was, whatever changed since the one before, and whichever answer was lost', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), (changes) => {

@@ -78,7 +78,13 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
   const running: SerfDiscover[] = [];
   after(() => Promise.all(running.map((one) => one.stop())));
 
-  const start = async (name: string, node: string, port: number, known: readonly number[] = []) => {
+  const start = async (
+    name: string,
+    node: string,
+    port: number,
+    isMember = (_port: number): boolean => false,
+    joinDone = Promise.resolve(),
+  ) => {
     const joined: number[] = [];
     const one = new SerfDiscover({
       interface: ON,
@@ -88,9 +94,9 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
       endpoint: { host: '127.0.0.1', port },
       join: (endpoints: readonly Endpoint[]) => {
         joined.push(...endpoints.map((endpoint) => endpoint.port));
-        return Promise.resolve(endpoints.length);
+        return joinDone.then(() => endpoints.length);
       },
-      isMember: (endpoint) => known.includes(endpoint.port),
+      isMember: (endpoint) => isMember(endpoint.port),
       onWarning: () => undefined,
     });
     running.push(one);
@@ -104,13 +110,34 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
 
   it('finds each other by name, never itself, nor who is a member', async () => {
     const cluster = `t${process.pid}`;
-    const first = await start(cluster, 'a', 21_001, [21_003]);
+    const first = await start(cluster, 'a', 21_001, (port) => port === 21_003);
     const second = await start(cluster, 'b', 21_002);
     const member = await start(cluster, 'c', 21_003);
     const stranger = await start(`${cluster}x`, 'd', 21_004);
     await Promise.all([seen(first, 21_002), seen(second, 21_001), seen(member, 21_001)]);
     assert.ok(!first.includes(21_001) && !first.includes(21_003) && !first.includes(21_004));
     assert.deepEqual(stranger, []);
+  });
+
+  it('joins a peer that was found during another join as soon as that join completes', async () => {
+    const cluster = `slow${process.pid}`;
+    const found: number[] = [];
+    const isMember = (port: number): boolean => {
+      found.push(port);
+      return false;
+    };
+    let completeJoin = (): void => undefined;
+    const joinDone = new Promise<void>((resolve) => {
+      completeJoin = resolve;
+    });
+    await start(cluster, 'a', 21_011);
+    const joined = await start(cluster, 'slow', 21_012, isMember, joinDone);
+    await seen(joined, 21_011);
+    await start(cluster, 'b', 21_013);
+    await seen(found, 21_013);
+    completeJoin();
+    await new Promise(setImmediate);
+    assert.ok(joined.includes(21_013));
   });
 
   it('answers the captured question of a real agent, to the port that asked', async () => {

@@ -2,7 +2,7 @@
  * funk.v1 Watch: the whole state first, then changes. Flow control sets the pace: while the client has not read earlier messages nothing is written,
  * and later changes are merged (watch-state.ts).
  */
-import type { handleServerStreamingCall, ServerWritableStream } from '@grpc/grpc-js';
+import { type handleServerStreamingCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { WatchRequest__Output } from '../../../../gen/funk/v1/WatchRequest.ts';
 import type { WatchResponse } from '../../../../gen/funk/v1/WatchResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
@@ -109,7 +109,7 @@ class Watcher {
   end(error: Error): void {
     if (this.#hasEnded) return;
     const response = statusResponse(error);
-    this.#finish(error instanceof StoppedError ? 'UNAVAILABLE' : 'RESOURCE_EXHAUSTED');
+    this.#finish(status[response.code]);
     this.#call.emit('error', response);
   }
 
