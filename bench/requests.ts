@@ -149,7 +149,7 @@ class Sender {
 async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   const signal = AbortSignal.timeout(FORMED_WITHIN_MS);
-  for await (const { shardMap } of reader.pictures({ signal })) {
+  for await (const { shardMap } of reader.clusterStates({ signal })) {
     const named = shardMap?.owners.map(({ node }) => node as string).sort();
     if (shardMap !== undefined && named?.join() === wanted) return shardMap;
   }

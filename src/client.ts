@@ -16,11 +16,12 @@ export type {
   CreatedToken,
   ManagementCallOptions,
   RoleChange,
+  CreateTokenOptions,
   TokenQuestion,
   UserChange,
   WatchOptions,
 } from './client/client-options.ts';
-export type { EventQuestion, OperationsClient } from './client/operations-client.ts';
+export type { EventFilter, EventQuestion, OperationsClient } from './client/operations-client.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
 export { NodeNotReachedError, WrongAuthorityError } from './io/tls/shown-authority.ts';
@@ -57,10 +58,12 @@ export type {
   ClusterShardMapDelta,
   KeysAnswer,
   MemberList,
+  MemberFilter,
   MemberQuestion,
   NodeNotice,
   NodeStatus,
   QueryMessage,
+  ClusterQuery,
   QueryQuestion,
   RoundTripEstimate,
   ShardAnswer,
@@ -68,13 +71,14 @@ export type {
 } from './client/client-messages.ts';
 export type {
   ShardPlan,
+  PlanShardsOptions,
   ShardQuestion,
   ShardSettingsAnswer,
   ShardSettingsChange,
   ShardStretch,
 } from './client/client-shards.ts';
 export { withDelta } from './api/management/map-delta.ts';
-export type { ClusterPicture, ClusterSource, SeenMember } from './model/cluster-source.ts';
+export type { ClusterState, ClusterPicture, ClusterSource, SeenMember } from './model/cluster-source.ts';
 export type { Endpoint } from './model/endpoint.ts';
 export type { EndpointChange } from './model/endpoint-table.ts';
 export type { KeyOperation } from './model/gossip-request.ts';
@@ -89,6 +93,7 @@ export {
   shardOfString,
 } from './model/shard-functions.ts';
 export type { Owner, ShardMap } from './model/shard-map.ts';
+export type { ShardRange } from './model/shard-settings.ts';
 export {
   CLUSTER_CHANNEL_OPTIONS,
   type ClusterSchemeOptions,

@@ -6,27 +6,29 @@ export type { Credential } from './io/tls/credential-file.ts';
 export type { Backup } from './model/backup.ts';
 export { BackupExistsError, BadBackupError, storeBackup, verifyBackup } from './io/storage/backup-store.ts';
 export { StorageError } from './io/storage/disk-errors.ts';
-export { meaningOf } from './io/storage/describe-entry.ts';
-export { type BegunCluster, NotAPeerError } from './io/offline/new-cluster.ts';
+export { describeEntry, meaningOf } from './io/storage/describe-entry.ts';
+export { type RecoveredCluster, type BegunCluster, NotAPeerError } from './io/offline/new-cluster.ts';
 export {
   EtcdRecoveryError,
   type EtcdRecoveryOptions,
-  type ForcedInEtcd,
+  type EtcdRecoveryResult,
   forceNewClusterInEtcd,
 } from './io/offline/etcd-recovery.ts';
 export { TokenFloorError } from './io/offline/floor-time.ts';
 export {
   copyDirectory,
-  type FloorOptions,
+  type TokenFloorOptions,
   forceNewCluster,
   type Inspection,
   inspectDirectory,
   NothingToRecoverError,
   type Outcome,
+  requireNodeData,
   refuseWithoutNode,
   restoreBackup,
   type RestoreOptions,
   setAside,
+  type JointRecoveryOptions,
   type SharedBeginning,
 } from './io/offline/offline-recovery.ts';
 export { type SnapshotVerdict, verifySnapshots } from './io/storage/snapshot-verify.ts';

@@ -71,7 +71,7 @@ function shares({ owners, ownerOf }: ShardMap): string {
 /** The first shard map with this number of owners. */
 async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
-  for await (const { shardMap } of reader.pictures({ signal: AbortSignal.timeout(FORMED_WITHIN_MS) })) {
+  for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(FORMED_WITHIN_MS) })) {
     const own = shardMap?.owners
       .map(({ node }) => node as string)
       .sort()

@@ -121,8 +121,13 @@ export abstract class NodeHandle {
   }
 
   /** Gives the permit back before its lease ends. Leader only. Resolves, too, when nobody has it. Rejects with NotLeaderError, or RefusedError: another holds it. */
-  giveRestartPermit(holder: string, options?: CallOptions): Promise<void> {
+  releaseRestartPermit(holder: string, options?: CallOptions): Promise<void> {
     return this.ask('releasePermit', { holder }, options);
+  }
+
+  /** @deprecated Use {@link releaseRestartPermit}. */
+  giveRestartPermit(holder: string, options?: CallOptions): Promise<void> {
+    return this.releaseRestartPermit(holder, options);
   }
 
   /**

@@ -2,7 +2,7 @@
  * Async iterators over changes of a cluster, at the pace of the reader. They read the newest state when the reader asks for more, so a slow reader skips
  * intermediate states, nothing queues up, and the source never waits.
  */
-import type { ClusterPicture, ClusterSource } from '../model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { endpointTag } from '../model/cluster-source.ts';
 import { type EndpointChange, EndpointTable, endpointsNow } from '../model/endpoint-table.ts';
 import type { Timer } from '../model/ports/timers.ts';
@@ -62,9 +62,9 @@ interface PulledFrom<T> {
 export function pictures(
   source: EndingSource,
   { signal }: FollowOptions = {},
-): AsyncGenerator<ClusterPicture, void, undefined> {
-  let shown: ClusterPicture | undefined;
-  const take = (): ClusterPicture | undefined => {
+): AsyncGenerator<ClusterState, void, undefined> {
+  let shown: ClusterState | undefined;
+  const take = (): ClusterState | undefined => {
     const picture = source.picture();
     if (picture === shown) return undefined;
     shown = picture;
@@ -77,7 +77,7 @@ export function pictures(
 /** The results of `read` for each state of the cluster, without repeated ones. */
 export async function* readings<T>(
   source: EndingSource,
-  read: (picture: ClusterPicture) => T,
+  read: (picture: ClusterState) => T,
   options: FollowOptions = {},
 ): AsyncGenerator<T, void, undefined> {
   let last: { readonly value: T } | undefined;
@@ -133,7 +133,7 @@ export function observeEndpoints(
   };
 }
 
-function endpointsIn(picture: ClusterPicture, name: string | undefined): EndpointChange[] {
+function endpointsIn(picture: ClusterState, name: string | undefined): EndpointChange[] {
   const all = endpointsNow(picture.members);
   return name === undefined ? all : all.filter((one) => one.name === endpointTag(name));
 }

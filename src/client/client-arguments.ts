@@ -66,6 +66,7 @@ const shardSettings: Check = fields({
   include: texts,
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
+const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFormer: optional(yesOrNo) }));
 
 /** The arguments of `ManagementClient`, by method. */
 export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
@@ -94,6 +95,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       permit: optional(fields({ holder: optional(text), node: optional(text), leaseMs: optional(count) })),
       options,
     },
+    releaseRestartPermit: { holder: optional(text), options },
     giveRestartPermit: { holder: optional(text), options },
     roundTrip: { from: text, to: optional(text), options },
     join: { addresses: listOf(text), options },
@@ -114,6 +116,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
         nodeRole: optional(text),
         user: optional(text),
         roles: texts,
+        ttlMs: optional(count),
         lastsMs: optional(count),
         isForOneUse: optional(yesOrNo),
       }),
@@ -123,10 +126,8 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     revokeToken: { id: text, options },
     revokeAllTokens: { options },
     finishSecuring: { options },
-    exchangeAuthority: {
-      step: optional(fields({ exchange: optional(text), dropsFormer: optional(yesOrNo) })),
-      options,
-    },
+    rotateCa: { step: rotationStep, options },
+    exchangeAuthority: { step: rotationStep, options },
     users: { options },
     changeUser: {
       user: text,

@@ -41,7 +41,7 @@ export type RoundTripEstimate = RoundTripResponse__Output;
 export type NodeNotice = Notice__Output;
 
 /** A Serf query. It goes to the members that pass all filters; without filters, to all. */
-export interface QueryQuestion {
+export interface ClusterQuery {
   /** The name of the query, by which members select a handler. */
   readonly name: string;
   /** The data of the query. A string is sent as UTF-8. Default: empty. */
@@ -61,13 +61,16 @@ export interface QueryQuestion {
   readonly timeoutMs?: number;
 }
 
+/** @deprecated Use {@link ClusterQuery}. */
+export interface QueryQuestion extends ClusterQuery {}
+
 export type QueryMessage =
   | { readonly kind: 'ack'; readonly from: string }
   | { readonly kind: 'response'; readonly from: string; readonly payload: Uint8Array }
   | { readonly kind: 'end'; readonly acks: number; readonly responses: number };
 
 /** Regular expressions (RE2); each must fit the whole value, and all must. */
-export interface MemberQuestion {
+export interface MemberFilter {
   /** A regular expression (RE2) that must match the whole name. Default: any name. */
   readonly name?: string;
   /**
@@ -81,6 +84,9 @@ export interface MemberQuestion {
    */
   readonly tags?: Readonly<Record<string, string>>;
 }
+
+/** @deprecated Use {@link MemberFilter}. */
+export interface MemberQuestion extends MemberFilter {}
 
 export interface MemberList {
   /** The node that answered. */
@@ -151,7 +157,7 @@ export function payloadOf(payload: Uint8Array | string): Buffer {
   return typeof payload === 'string' ? Buffer.from(payload) : Buffer.from(payload);
 }
 
-export function questionMessage(question: QueryQuestion): QueryRequest {
+export function questionMessage(question: ClusterQuery): QueryRequest {
   const { name, payload, nodes = [], tags = {}, wantsAck = true, relayFactor = 0, timeoutMs = 0 } = question;
   return {
     name,
@@ -164,7 +170,7 @@ export function questionMessage(question: QueryQuestion): QueryRequest {
   };
 }
 
-export function memberQuestion({ name = '', status = '', tags = {} }: MemberQuestion): ListMembersRequest {
+export function memberQuestion({ name = '', status = '', tags = {} }: MemberFilter): ListMembersRequest {
   return { name, status, tags: Object.entries(tags).map(([tag, value]) => ({ name: tag, value })) };
 }
 

@@ -40,7 +40,7 @@ export interface ManagementCallOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface TokenQuestion {
+export interface CreateTokenOptions {
   /**
    * Creates a token with which a node joins in this role: `voter`, `non-voter` or `non-member`. Set either this or
    * `user`. Default: none.
@@ -54,10 +54,15 @@ export interface TokenQuestion {
   /** The roles to grant to `user`. Default: none. */
   readonly roles?: readonly string[];
   /** How long the token is valid, in milliseconds. Default: 24 hours. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`, which takes precedence. */
   readonly lastsMs?: number;
   /** Makes the token valid for only one use. Default: false. */
   readonly isForOneUse?: boolean;
 }
+
+/** @deprecated Use {@link CreateTokenOptions}. */
+export interface TokenQuestion extends CreateTokenOptions {}
 
 export interface UserChange {
   /** Whether to add or delete the user, grant or revoke roles, or set the password. */

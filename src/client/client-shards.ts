@@ -3,17 +3,15 @@ import type { PlanShardsRequest } from '../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse__Output } from '../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings__Output } from '../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange as ChangeMessage } from '../gen/funk/v1/ShardSettingsChange.ts';
+import type { ShardRange } from '../model/shard-settings.ts';
 
 /** A plan explained. `fewest` is the theoretical minimum of moves; a bound unless `isFewestExact`. */
 export type ShardPlan = PlanShardsResponse__Output;
 /** The settings of shard placement. */
 export type ShardSettingsAnswer = ShardSettings__Output;
 
-/** Shards `from` to `to`, both included. */
-export interface ShardStretch {
-  readonly from: number;
-  readonly to: number;
-}
+/** @deprecated Use {@link ShardRange}. */
+export interface ShardStretch extends ShardRange {}
 
 /** Changes of settings; absent fields stay as they are. */
 export interface ShardSettingsChange {
@@ -29,15 +27,15 @@ export interface ShardSettingsChange {
    */
   readonly nodeWeights?: readonly { readonly node: string; readonly weight: number | undefined }[];
   /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
-  readonly shardCosts?: readonly (ShardStretch & { readonly cost: number })[];
+  readonly shardCosts?: readonly (ShardRange & { readonly cost: number })[];
   /** Shard ranges to pin to a node. Default: none. */
-  readonly pin?: readonly (ShardStretch & { readonly node: string })[];
+  readonly pin?: readonly (ShardRange & { readonly node: string })[];
   /** Shard ranges whose pins to remove. Default: none. */
-  readonly unpin?: readonly ShardStretch[];
+  readonly unpin?: readonly ShardRange[];
   /** Shard ranges to keep off a node. Default: none. */
-  readonly avoid?: readonly (ShardStretch & { readonly node: string })[];
+  readonly avoid?: readonly (ShardRange & { readonly node: string })[];
   /** The `avoid` rules to remove. Default: none. */
-  readonly unavoid?: readonly (ShardStretch & { readonly node: string })[];
+  readonly unavoid?: readonly (ShardRange & { readonly node: string })[];
   /** Nodes that are to get no shards. Default: none. */
   readonly exclude?: readonly string[];
   /** Excluded nodes that may get shards again. Default: none. */
@@ -49,7 +47,7 @@ export interface ShardSettingsChange {
   readonly resize?: { readonly kind: 'begin'; readonly to: number } | { readonly kind: 'done' | 'abort' };
 }
 
-export interface ShardQuestion {
+export interface PlanShardsOptions {
   /** Plans as if these nodes were dead. Default: none. */
   readonly without?: readonly string[];
   /** Plans as if these nodes had joined. Default: none. */
@@ -58,7 +56,10 @@ export interface ShardQuestion {
   readonly change?: ShardSettingsChange;
 }
 
-export function shardQuestion({ without = [], joined = [], change = {} }: ShardQuestion): PlanShardsRequest {
+/** @deprecated Use {@link PlanShardsOptions}. */
+export interface ShardQuestion extends PlanShardsOptions {}
+
+export function shardQuestion({ without = [], joined = [], change = {} }: PlanShardsOptions): PlanShardsRequest {
   return { without: [...without], joined: [...joined], change: changeMessage(change) };
 }
 
@@ -81,7 +82,7 @@ export function changeMessage(change: ShardSettingsChange): ChangeMessage {
   };
 }
 
-function ruleMessage({ from, to, node }: ShardStretch & { readonly node: string }): {
+function ruleMessage({ from, to, node }: ShardRange & { readonly node: string }): {
   from: number;
   to: number;
   nodeId: string;

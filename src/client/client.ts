@@ -22,12 +22,12 @@ import {
   type KeysAnswer,
   type MemberList,
   memberOf,
-  type MemberQuestion,
+  type MemberFilter,
   memberQuestion,
   payloadOf,
   type NodeStatus,
   type QueryMessage,
-  type QueryQuestion,
+  type ClusterQuery,
   queryMessageOf,
   questionMessage,
   type RoundTripEstimate,
@@ -38,7 +38,7 @@ import {
 import {
   changeMessage,
   type ShardPlan,
-  type ShardQuestion,
+  type PlanShardsOptions,
   shardQuestion,
   type ShardSettingsAnswer,
   type ShardSettingsChange,
@@ -50,7 +50,7 @@ import {
   type ManagementCallOptions,
   type RoleChange,
   shownMetadata,
-  type TokenQuestion,
+  type CreateTokenOptions,
   type UserChange,
   type WatchOptions,
 } from './client-options.ts';
@@ -118,7 +118,7 @@ export class ManagementClient implements Disposable {
    * The members as this node sees them, including Raft members that gossip no longer knows. Regular expressions (RE2) in `filter` must match
    * the whole name, status or tag. Refused when one is invalid.
    */
-  async members(filter: MemberQuestion = {}, options?: ManagementCallOptions): Promise<MemberList> {
+  async members(filter: MemberFilter = {}, options?: ManagementCallOptions): Promise<MemberList> {
     const { nodeId, leaderId, members } = await this.#call(this.#node.ListMembers, memberQuestion(filter), options);
     return { nodeId, leaderId, members: members.map(memberOf) };
   }
@@ -163,7 +163,7 @@ export class ManagementClient implements Disposable {
   }
 
   /** The shards that would move under these conditions, where and why; nothing changes. Refused with a reason when there is no such plan. */
-  planShards(question: ShardQuestion = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
+  planShards(question: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
     return this.#call(this.#node.PlanShards, shardQuestion(question), options);
   }
 
@@ -245,8 +245,13 @@ export class ManagementClient implements Disposable {
   }
 
   /** Gives the permit back; does nothing when nobody holds it. Refused when another holds it. Resolves with the leader's id. */
-  async giveRestartPermit(holder = '', options?: ManagementCallOptions): Promise<string> {
+  async releaseRestartPermit(holder = '', options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.GiveRestartPermit, { holder }, options)).leaderId;
+  }
+
+  /** @deprecated Use {@link releaseRestartPermit}. */
+  giveRestartPermit(holder?: string, options?: ManagementCallOptions): Promise<string> {
+    return this.releaseRestartPermit(holder, options);
   }
 
   /**
@@ -333,7 +338,7 @@ export class ManagementClient implements Disposable {
    * Throws CallRefusedError when nothing was sent.
    */
   async *query(
-    question: QueryQuestion,
+    question: ClusterQuery,
     options: {
       /** Ends the iteration, which then throws the reason of the signal. */
       readonly signal?: AbortSignal;
@@ -364,12 +369,13 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * A token with which a node can join in this role, or a person or program log in as this user, who is made if there is none. It lasts 24 hours unless
-   * `lastsMs` is given. Its text is in this answer alone.
+   * Creates a token with which a node joins in the given role, or with which a person or program logs in as the given
+   * user, who is created if necessary. It is valid for 24 hours unless `ttlMs` is set. Only this response contains the
+   * token's secret.
    */
-  async createToken(token: TokenQuestion, options?: ManagementCallOptions): Promise<CreatedToken> {
-    const { nodeRole = '', user = '', roles = [], lastsMs = 0, isForOneUse = false } = token;
-    const request = { nodeRole, user, roles: [...roles], lastsMs, isForOneUse };
+  async createToken(token: CreateTokenOptions, options?: ManagementCallOptions): Promise<CreatedToken> {
+    const { nodeRole = '', user = '', roles = [], isForOneUse = false } = token;
+    const request = { nodeRole, user, roles: [...roles], lastsMs: token.ttlMs ?? token.lastsMs ?? 0, isForOneUse };
     const { token: text, created } = await this.#call(this.#security.CreateToken, request, options);
     if (created === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { ...created, token: text };
@@ -419,7 +425,7 @@ export class ManagementClient implements Disposable {
    * One step of the exchange of the certificate authority, if all living nodes are ready for it. `exchange`: of the first answer. Repeat it until the phase is
    * the wanted one, and nobody is waited for.
    */
-  exchangeAuthority(
+  rotateCa(
     {
       exchange = '',
       dropsFormer = false,
@@ -432,6 +438,19 @@ export class ManagementClient implements Disposable {
     options?: ManagementCallOptions,
   ): Promise<ExchangeAuthorityResponse__Output> {
     return this.#call(this.#security.ExchangeAuthority, { exchange, dropsFormer }, options);
+  }
+
+  /** @deprecated Use {@link rotateCa}. */
+  exchangeAuthority(
+    step?: {
+      /** The id of the rotation, from the response to the first call. Default: none, for the first call. */
+      readonly exchange?: string;
+      /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
+      readonly dropsFormer?: boolean;
+    },
+    options?: ManagementCallOptions,
+  ): Promise<ExchangeAuthorityResponse__Output> {
+    return this.rotateCa(step, options);
   }
 
   /** The newest requests that this node has allowed or refused, the oldest first. */

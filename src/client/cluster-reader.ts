@@ -19,7 +19,7 @@ import type { ClusterCredentials } from './client-options.ts';
 import { InvalidEndpointError } from './client-errors.ts';
 import { ClusterWatch } from './cluster-watch.ts';
 import {
-  type ClusterPicture,
+  type ClusterState,
   type ClusterSource,
   endpointTag,
   liveEndpoints,
@@ -87,6 +87,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
         subscribe: { listener: callback },
         ownerOf: 'inside',
         endpoints: { name: endpointName },
+        clusterStates: following,
         pictures: following,
         leaders: following,
         memberLists: following,
@@ -109,8 +110,13 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /** The newest state of the cluster; the same object until something changes. Undefined before the first node has answered. */
-  picture(): ClusterPicture | undefined {
+  clusterState(): ClusterState | undefined {
     return this.#parts.source.picture();
+  }
+
+  /** @deprecated Use {@link clusterState}. */
+  picture(): ClusterState | undefined {
+    return this.clusterState();
   }
 
   /** Called after changes; it must be quick and must not throw. For the changes themselves see the streams. Returns the function that ends it. */
@@ -134,28 +140,28 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /** Undefined before the first picture. */
   get clusterName(): string | undefined {
-    return this.picture()?.clusterName;
+    return this.clusterState()?.clusterName;
   }
 
   /** Every gossip member, sorted by name; empty before the first picture. */
   get members(): readonly SeenMember[] {
-    return this.picture()?.members ?? [];
+    return this.clusterState()?.members ?? [];
   }
 
   /** Undefined while nobody is known to lead. */
   get leader(): NodeId | undefined {
-    return this.picture()?.leader;
+    return this.clusterState()?.leader;
   }
 
   /** The active map; undefined before the first one. */
   get shardMap(): ShardMap | undefined {
-    return this.picture()?.shardMap;
+    return this.clusterState()?.shardMap;
   }
 
   /** The owner of `shard` by the active map; undefined when there is no map or no such shard. The shard may have moved since. */
   ownerOf(shard: number): NodeId | undefined {
     checkShard(shard);
-    return ownerOf(this.picture(), shard);
+    return ownerOf(this.clusterState(), shard);
   }
 
   /** Live endpoints of a name (`ep.` may be left out), by node. No promise that they answer. */
@@ -167,8 +173,13 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * The streams are async iterators. Each yields the present value as soon as it is known, then every change; changes during the body of the loop
    * are merged into one. They end when the reader is closed, and throw the reason of an aborted signal.
    */
-  pictures(options?: FollowOptions): AsyncGenerator<ClusterPicture, void, undefined> {
+  clusterStates(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
     return pictures(this, options);
+  }
+
+  /** @deprecated Use {@link clusterStates}. */
+  pictures(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
+    return this.clusterStates(options);
   }
 
   leaders(options?: FollowOptions): AsyncGenerator<NodeId | undefined, void, undefined> {
@@ -206,9 +217,9 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * Resolves with the first picture. Waits for as long as it takes: give a signal. Rejects with its reason, {@link ReaderClosedError}, or
    * {@link CallRefusedError} if the cluster does not take the credentials.
    */
-  async ready(options: FollowOptions = {}): Promise<ClusterPicture> {
+  async ready(options: FollowOptions = {}): Promise<ClusterState> {
     using waiting = this.#untilRefused(options);
-    for await (const picture of this.pictures(waiting)) return picture;
+    for await (const picture of this.clusterStates(waiting)) return picture;
     throw new ReaderClosedError('the reader was closed before any node responded');
   }
 
@@ -218,7 +229,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    */
   async waitForEndpoint(name: string, options: FollowOptions = {}): Promise<NamedEndpoint> {
     using waiting = this.#untilRefused(options);
-    for await (const { members } of this.pictures(waiting)) {
+    for await (const { members } of this.clusterStates(waiting)) {
       for (const [node, endpoint] of liveEndpoints(members, name)) return { node, endpoint };
     }
     throw new ReaderClosedError(`the reader was closed before any node published ${endpointTag(name)}`);

@@ -4,7 +4,7 @@
  */
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
-import type { ClusterPicture, ClusterSource } from '../model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { connectManagement, type ManagementClient } from './client.ts';
 import { CallRefusedError, WrongClusterError } from './client-errors.ts';
@@ -48,7 +48,7 @@ export class ClusterWatch implements ClusterSource {
   readonly #listeners: Listeners = new Listeners();
   /** Management addresses of members that were alive when last seen, those with a map before those without. */
   #known: readonly string[] = [];
-  #picture: ClusterPicture | undefined;
+  #picture: ClusterState | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
   /** Ends the present watch. (AbortSignal.any leaks on Node 20.) */
@@ -76,7 +76,7 @@ export class ClusterWatch implements ClusterSource {
     await this.#running;
   }
 
-  picture(): ClusterPicture | undefined {
+  picture(): ClusterState | undefined {
     return this.#picture;
   }
 

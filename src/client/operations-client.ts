@@ -9,7 +9,7 @@ import type { CallableMethod } from '../api/management/unary-call.ts';
 import { CALL_OPTIONS } from './client-arguments.ts';
 import type { ManagementCallOptions } from './client-options.ts';
 
-export interface EventQuestion {
+export interface EventFilter {
   /** How far back to look, in milliseconds. Default: all retained events. */
   readonly sinceMs?: number;
   /**
@@ -20,6 +20,9 @@ export interface EventQuestion {
   /** Returns only this many of the newest events, at most 10,000. Default: 1,000. */
   readonly limit?: number;
 }
+
+/** @deprecated Use {@link EventFilter}. */
+export interface EventQuestion extends EventFilter {}
 
 type Call = <Request, Response>(
   method: CallableMethod<Request, Response>,
@@ -88,7 +91,7 @@ export class OperationsClient {
   }
 
   /** What this node has seen happen in its cluster, the oldest first. */
-  events(question: EventQuestion = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
+  events(question: EventFilter = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
     const { sinceMs = 0, kinds = [], limit = 0 } = question;
     return this.#call(this.#methods.ReadEvents, { sinceMs, kinds: [...kinds], limit }, options);
   }

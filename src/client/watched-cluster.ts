@@ -1,6 +1,6 @@
 /** The state of a cluster, built from the messages of a watch. */
 import { NO_STANDBY, type ShardMap as ShardMapModel } from '../model/shard-map.ts';
-import type { ClusterPicture, SeenMember } from '../model/cluster-source.ts';
+import type { ClusterState, SeenMember } from '../model/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import { type Boot, type ClusterId, isClusterId, isNodeId, type LogIndex, type NodeId } from '../model/ids.ts';
 import type { MemberStatus } from '../model/member.ts';
@@ -59,7 +59,7 @@ export class WatchedCluster {
   }
 
   /** The same from whichever node it comes. `before`: the last known state, from another node. */
-  picture(before: ClusterPicture | undefined): ClusterPicture | undefined {
+  picture(before: ClusterState | undefined): ClusterState | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
     const clusterId = isClusterId(status.clusterId) ? status.clusterId : undefined;
@@ -82,7 +82,7 @@ function newestMap({
 }: {
   readonly clusterId: ClusterId | undefined;
   readonly map: ShardMapModel | undefined;
-  readonly before: ClusterPicture | undefined;
+  readonly before: ClusterState | undefined;
 }): ShardMapModel | undefined {
   const isSameCluster = clusterId === undefined || before?.clusterId === undefined || before.clusterId === clusterId;
   const held = isSameCluster ? before?.shardMap : undefined;

@@ -13,7 +13,7 @@ import { ENDPOINT_ALIASES } from './tags.ts';
 export type SeenMember = Pick<Member, 'name' | 'address' | 'status' | 'tags'>;
 
 /** The state of a cluster at one instant. Immutable. */
-export interface ClusterPicture {
+export interface ClusterState {
   readonly clusterName: string;
   /** Undefined while the source's node belongs to no cluster. */
   readonly clusterId: ClusterId | undefined;
@@ -25,11 +25,14 @@ export interface ClusterPicture {
   readonly shardMap: ShardMap | undefined;
 }
 
+/** @deprecated Use {@link ClusterState}. */
+export interface ClusterPicture extends ClusterState {}
+
 export interface ClusterSource {
   /** The timers for its listeners, if they are not those of the process. */
   readonly timers?: Timers | undefined;
   /** The newest picture, the same object until something changes; undefined before there is one. Cheap. */
-  picture(): ClusterPicture | undefined;
+  picture(): ClusterState | undefined;
   /** Calls `listener` after changes, never from within `subscribe` or `picture`. It must be quick and must not throw. Returns the function that ends it. */
   subscribe(listener: () => void): () => void;
 }
@@ -52,7 +55,7 @@ export function liveEndpoints(members: readonly SeenMember[], name: string): Map
 }
 
 /** Who owns `shard` by the map of `picture`; undefined without a map, an owner or such a shard. */
-export function ownerOf(picture: ClusterPicture | undefined, shard: number): NodeId | undefined {
+export function ownerOf(picture: ClusterState | undefined, shard: number): NodeId | undefined {
   const map = picture?.shardMap;
   const index = map?.ownerOf[shard];
   return index === undefined ? undefined : map?.owners[index]?.node;

@@ -101,7 +101,7 @@ class ShardRequests {
       this.#nodes.map(({ management }) => management),
       credentials && { credentials },
     );
-    const shop = shardFetch({ source: reader, endpoint: 'shop', patienceMs: 60_000 });
+    const shop = shardFetch({ source: reader, endpoint: 'shop', waitTimeoutMs: 60_000 });
     while (!this.#isOver) await this.#ask('a client', (path, shard) => shop.fetch(path, { shardOf: () => shard }));
   }
 

@@ -119,7 +119,7 @@ async function settled(reader: ClusterReader): Promise<void> {
   const late = new AbortController();
   const timer = setTimeout(() => late.abort(new Error(`never settled: ${stateOf(reader)}`)), 90_000);
   try {
-    for await (const { members, shardMap } of reader.pictures({ signal: late.signal })) {
+    for await (const { members, shardMap } of reader.clusterStates({ signal: late.signal })) {
       const there = members.filter((member) => member.status === 'alive' && member.tags.has('ep.echo'));
       if (there.length === NAMES.length && shardMap?.owners.length === NAMES.length) return;
     }
@@ -159,7 +159,7 @@ describe('clients while nodes die and come back', { timeout: DURATION_MS + 240_0
       credentials: credentials.createInsecure(),
       shardOf: { '/test.Echo/Say': (text, count) => shardOfInteger(Number(text), count) },
       idempotent: ['/test.Echo/Say'],
-      patienceMs: 60_000,
+      waitTimeoutMs: 60_000,
     });
     const byShard = echoClient('unused', calls.clientOptions());
     const stop = new AbortController();

@@ -51,7 +51,7 @@ describe('--signal-upgrade', () => {
     assert.equal((await funknode(...words)).code, 0);
     await node.waitFor('the refusal', ({ fields }) => /^no restart yet/.test(String(fields['msg'])));
     assert.equal((await funknode(...words)).code, 0);
-    await client.giveRestartPermit('operator');
+    await client.releaseRestartPermit('operator');
     assert.deepEqual(await node.ended, { code: 0, signal: null });
   });
 

@@ -33,7 +33,7 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     for (const reader of [outside, ofMember, ofService]) {
       const { node, endpoint } = await reader.waitForEndpoint('shop', { signal: patience() });
       assert.deepEqual([node, endpoint.port], [service.id, 80]);
-      for await (const { leader, shardMap } of reader.pictures({ signal: patience() })) {
+      for await (const { leader, shardMap } of reader.clusterStates({ signal: patience() })) {
         if (leader === 'member' && shardMap !== undefined) break;
       }
       assert.equal(reader.ownerOf(3), 'member');
@@ -50,7 +50,7 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     const last = ended.next();
     await service.stop();
     for (let change = await last; change.done !== true; ) change = await ended.next();
-    for await (const { members } of outside.pictures({ signal: patience() })) {
+    for await (const { members } of outside.clusterStates({ signal: patience() })) {
       if (members.every((one) => one.name !== service.id || one.status !== 'alive')) break;
     }
     assert.equal(outside.endpoints('shop').size, 0);

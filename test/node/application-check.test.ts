@@ -13,7 +13,7 @@ describe('the check of an application', () => {
     const handle = {
       setTags: async (tags: ReadonlyMap<string, string | undefined>) => void told.push(tags.get('fn.app')),
     };
-    const config = resolveNodeConfig({ interface: '127.0.0.1', appCheckPatience: 2 });
+    const config = resolveNodeConfig({ interface: '127.0.0.1', appCheckThreshold: 2 });
     const probe = async (): Promise<undefined> => undefined;
     const check = new ApplicationCheck({ handle, config, probe, logger: new LineLogger() });
     const take = async (outcomes: string): Promise<string> => {

@@ -1,5 +1,5 @@
 /** `funkctl events`: what a node has seen happen in its cluster. */
-import type { EventQuestion } from '../../../src/client.ts';
+import type { EventFilter } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -7,7 +7,7 @@ import { printable, printJson, printLine, printTable } from '../output.ts';
 
 const KINDS: readonly string[] = ['member', 'leader', 'map', 'command', 'refusal', 'voters', 'node', 'warning'];
 
-export async function showEvents(question: EventQuestion, options: GlobalOptions): Promise<void> {
+export async function showEvents(question: EventFilter, options: GlobalOptions): Promise<void> {
   const strange = question.kinds?.find((kind) => !KINDS.includes(kind));
   if (strange !== undefined) throw new ExitError(EXIT_USAGE, `--kind ${strange}: expected one of ${KINDS.join(', ')}`);
   const answer = await withNode(options, (client) => client.operations.events(question));

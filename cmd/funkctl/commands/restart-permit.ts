@@ -43,7 +43,7 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
 }
 
 export async function givePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
-  const leaderId = await withNode(options, (client) => client.giveRestartPermit(holder));
+  const leaderId = await withNode(options, (client) => client.releaseRestartPermit(holder));
   if (options.json) return printJson({ leaderId, given: true });
   printLine('Permit released');
 }

@@ -6,7 +6,7 @@ import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
 
-type Answer = Awaited<ReturnType<ManagementClient['exchangeAuthority']>>;
+type Answer = Awaited<ReturnType<ManagementClient['rotateCa']>>;
 
 const ASK_EVERY_MS = 300;
 /** For each phase. Nodes need a second. */
@@ -62,14 +62,11 @@ function isOver({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
 }
 
 /** Repeated while the cluster elects a leader: a step that was done already changes nothing. */
-async function step(
-  given: Parameters<ManagementClient['exchangeAuthority']>[0],
-  options: GlobalOptions,
-): Promise<Answer> {
+async function step(given: Parameters<ManagementClient['rotateCa']>[0], options: GlobalOptions): Promise<Answer> {
   const hasBegun = given?.exchange !== undefined;
   for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {
     try {
-      return await withNode(options, (client) => client.exchangeAuthority(given));
+      return await withNode(options, (client) => client.rotateCa(given));
     } catch (error) {
       const isPassing =
         error instanceof CallRefusedError

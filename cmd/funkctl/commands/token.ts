@@ -1,5 +1,5 @@
 /** `funkctl token`: texts with which nodes join a secured cluster, and people log in. */
-import type { CreatedToken, ManagementClient, NodeStatus, TokenQuestion } from '../../../src/client.ts';
+import type { CreatedToken, ManagementClient, NodeStatus, CreateTokenOptions } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
@@ -66,15 +66,15 @@ interface MadeToken {
   readonly status: NodeStatus | undefined;
 }
 
-async function make(client: ManagementClient, question: TokenQuestion): Promise<MadeToken> {
+async function make(client: ManagementClient, question: CreateTokenOptions): Promise<MadeToken> {
   const created = await client.createToken(question);
   // The token is shown this once: it is printed also without the address.
   const answer = await client.status().catch(() => undefined);
   return { created, status: answer?.status };
 }
 
-function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneUse }: TokenFlags): TokenQuestion {
-  const times = { isForOneUse, ...(lastsMs !== undefined && { lastsMs }) };
+function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneUse }: TokenFlags): CreateTokenOptions {
+  const times = { isForOneUse, ...(lastsMs !== undefined && { ttlMs: lastsMs }) };
   const roles = [...(permission === undefined ? [] : [MANAGEMENT_ROLES[permission]]), ...role];
   if (user === undefined) {
     if (roles.length > 0)

@@ -9,7 +9,7 @@ import {
   inspectDirectory,
   type Outcome,
   restoreBackup,
-  type SharedBeginning,
+  type JointRecoveryOptions,
   storeBackup,
   verifyBackup,
 } from '../../../src/offline.ts';
@@ -88,7 +88,7 @@ export async function forceAfter(folder: string, flags: ForceOptions): Promise<n
   const tokenFloor = parseTokenFloor(flags.tokenFloor);
   if ((peers === undefined) !== (from === undefined))
     throw new ConfigError(['--peers and --from must be given together']);
-  const shared: SharedBeginning | undefined =
+  const shared: JointRecoveryOptions | undefined =
     peers === undefined || from === undefined
       ? undefined
       : { peers: readPeers(peers), backup: await verifyBackup(from) };
@@ -113,7 +113,7 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
 const WARNING_ALONE =
   'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term and, with equal terms, the highest index. Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';
 
-function warningTogether({ peers, backup }: SharedBeginning): string {
+function warningTogether({ peers, backup }: JointRecoveryOptions): string {
   return `This node will create a NEW cluster with ${peers.join(', ')}, from the state of the backup (up to index ${backup.meta.lastLog.index}) and not from the data above. Run this once on each of them, with the same list and the same backup. Stop every other node of the old cluster first, and start it again only after \`funknode recover rejoin\`: a node that keeps running may still serve shards.`;
 }
 

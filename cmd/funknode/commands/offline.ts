@@ -10,8 +10,8 @@ import {
   type BatchDump,
   FormatFault,
   inspectDirectory,
-  meaningOf,
-  refuseWithoutNode,
+  describeEntry,
+  requireNodeData,
   type SegmentDump,
   setAside,
   StorageError,
@@ -180,7 +180,7 @@ function* batchLines({ offset, header, records }: BatchDump): Generator<string> 
 
 /** Adds the meaning of entries; other bytes are printed in hexadecimal, long ones shortened. */
 function shown(record: LogRecord): unknown {
-  const means = record.kind === 'entry' ? meaningOf(record.entry) : undefined;
+  const means = record.kind === 'entry' ? describeEntry(record.entry) : undefined;
   return JSON.parse(
     JSON.stringify(means === undefined ? record : { ...record, means }, (_key, value: unknown) => {
       if (!(value instanceof Uint8Array)) return value;
@@ -235,7 +235,7 @@ function makeAdminCredential(folder: string | undefined, { output }: AdminOption
 }
 
 async function rejoinAfter(folder: string, { yes }: Options): Promise<number> {
-  refuseWithoutNode(folder);
+  requireNodeData(folder);
   if (yes !== true) {
     return refuseWithoutYes(
       `The data in ${folder} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster loses any data that exists only on this node.`,

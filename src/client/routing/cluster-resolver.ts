@@ -8,7 +8,7 @@
 import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-js';
 import { checkCall } from '../../base/arguments.ts';
 import { Listeners } from '../../base/listeners.ts';
-import { type ClusterPicture, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
+import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
 import { CLUSTER_SCHEME as SCHEME_ARGUMENTS } from './routing-arguments.ts';
@@ -179,7 +179,7 @@ function nobody(tag: string): ReturnType<typeof experimental.statusOrFromError<e
 }
 
 /** Each address once, even if several nodes publish it. */
-function distinctEndpoints(members: ClusterPicture['members'], tag: string): Endpoint[] {
+function distinctEndpoints(members: ClusterState['members'], tag: string): Endpoint[] {
   const byText = new Map<string, Endpoint>();
   for (const endpoint of liveEndpoints(members, tag).values()) byText.set(formatEndpoint(endpoint), endpoint);
   return [...byText].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);

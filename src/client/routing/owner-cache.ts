@@ -1,5 +1,5 @@
 /** Owners of shards: by the newest shard map, or by redirects from nodes that know a newer one. */
-import { type ClusterPicture, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
+import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
@@ -46,7 +46,7 @@ export class OwnerCache {
   readonly #source: ClusterSource;
   readonly #tag: string;
   readonly #hints: Map<ShardId, Hint> = new Map();
-  #picture: ClusterPicture | undefined;
+  #picture: ClusterState | undefined;
   #endpoints: ReadonlyMap<string, Endpoint> = new Map();
   #nodes: readonly NearNode[] = [];
   #turn = 0;

@@ -19,6 +19,7 @@ const clientOptions: ArgumentChecks = {
   zone: optional(text),
   redirect: optional(yesOrNo),
   queuedMax: optional(count),
+  waitTimeoutMs: optional(finiteMilliseconds),
   patienceMs: optional(finiteMilliseconds),
 };
 export const SHARD_CALLS: ArgumentChecks = {

@@ -51,6 +51,8 @@ export interface ShardCallsOptions {
   /** The maximum number of calls that wait for an owner. Further calls fail with RESOURCE_EXHAUSTED. Default: 1,000. */
   readonly queuedMax?: number;
   /** How long a call waits for a reachable owner, in milliseconds, unless its deadline is earlier. Default: 10,000. */
+  readonly waitTimeoutMs?: number;
+  /** @deprecated Use `waitTimeoutMs`, which takes precedence. */
   readonly patienceMs?: number;
   /** The gRPC options of the channels to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
   readonly channelOptions?: ChannelOptions;
@@ -88,7 +90,7 @@ export class ShardCalls implements Disposable {
       queue: queueFor(options),
       redirect: options.redirect ?? false,
       idempotent: new Set(options.idempotent),
-      patienceMs: options.patienceMs ?? PATIENCE_MS,
+      patienceMs: options.waitTimeoutMs ?? options.patienceMs ?? PATIENCE_MS,
       random: options.random,
       counts: { calls: 0, refused: 0, retries: new Map() },
     };

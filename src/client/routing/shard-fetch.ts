@@ -38,6 +38,8 @@ export interface ShardFetchOptions {
   /** The maximum number of requests that wait for an owner. Default: 1,000. */
   readonly queuedMax?: number;
   /** How long a request waits for a reachable owner, in milliseconds. Default: 10,000. */
+  readonly waitTimeoutMs?: number;
+  /** @deprecated Use `waitTimeoutMs`, which takes precedence. */
   readonly patienceMs?: number;
   /** The function that sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
@@ -127,7 +129,7 @@ export class ShardFetch {
   async #fetch(path: string, request: ShardRequest, trace: RequestTrace | undefined): Promise<Response> {
     const { shardOf, isIdempotent, signal } = request;
     const canRepeat = !isStream(request.body);
-    const giveUpAt = performance.now() + (this.#options.patienceMs ?? PATIENCE_MS);
+    const giveUpAt = performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? PATIENCE_MS);
     let redirects = 0;
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();

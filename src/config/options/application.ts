@@ -30,7 +30,7 @@ export interface ApplicationOptions {
    * return, from 2 to 100. Default: 3.
    */
   readonly appCheckThreshold?: number | undefined;
-  /** The former name of `appCheckThreshold`, which takes precedence. Default: 3. */
+  /** @deprecated Use `appCheckThreshold`, which takes precedence. */
   readonly appCheckPatience?: number | undefined;
   /**
    * The deployment to which this process belongs, such as a build number. During a rolling update, shards leave only

@@ -56,13 +56,13 @@ export interface EtcdRecoveryOptions extends EtcdLinkOptions {
   readonly tokenFloor?: Date | undefined;
 }
 
-export interface ForcedInEtcd {
+export interface EtcdRecoveryResult {
   readonly clusterId: ClusterId;
   readonly firstIndex: LogIndex;
 }
 
 /** Resolves with undefined when there is no cluster below the prefix. Rejects while a node leads. */
-export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promise<ForcedInEtcd | undefined> {
+export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promise<EtcdRecoveryResult | undefined> {
   const checks = {
     endpoints: listOf(text),
     prefix: text,

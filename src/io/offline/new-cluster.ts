@@ -57,7 +57,7 @@ export function namesTogether({ sha256 }: BackupFile, peers: readonly NodeId[]):
   return { clusterId, voters: new Map(sorted.map((peer) => [peer, dataIdOf(peer)])) };
 }
 
-export interface BegunCluster {
+export interface RecoveredCluster {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly voters: readonly NodeId[];
@@ -72,6 +72,9 @@ export interface BegunCluster {
   /** Number of entries that the old cluster may not have committed, and that now count as committed. */
   readonly uncertain: number;
 }
+
+/** @deprecated Use {@link RecoveredCluster}. */
+export interface BegunCluster extends RecoveredCluster {}
 
 export interface Beginning {
   readonly nodeId: NodeId;
@@ -93,7 +96,7 @@ export function beginAnew(
   folder: string,
   beginning: Beginning,
   aside: string | undefined,
-): BegunCluster {
+): RecoveredCluster {
   const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = beginning;
   const dataId = names.voters.get(nodeId);
   const voters = [...names.voters.keys()];

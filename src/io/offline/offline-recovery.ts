@@ -22,7 +22,7 @@ import {
 } from '../storage/data-directory.ts';
 import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts';
 import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
-import { beginAnew, type BegunCluster, namesAlone, namesTogether } from './new-cluster.ts';
+import { beginAnew, type RecoveredCluster, namesAlone, namesTogether } from './new-cluster.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
 /** Entries of a directory that count as empty: no data of a node, or only data that was set aside. */
@@ -84,22 +84,27 @@ export function inspectDirectory(folder: string): Inspection {
 }
 
 /** Throws when there is no data of a node, not even damaged. */
-export function refuseWithoutNode(folder: string): void {
+export function requireNodeData(folder: string): void {
   checkCall({ folder: text }, folder);
   if (!holdsNode(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
+}
+
+/** @deprecated Use {@link requireNodeData}. */
+export function refuseWithoutNode(folder: string): void {
+  requireNodeData(folder);
 }
 
 /** At its next start the node is a new member, with the same id if that was readable or is given with `--node-id`. */
 export async function setAside(folder: string): Promise<SetAside> {
   checkCall({ folder: text }, folder);
-  refuseWithoutNode(folder);
+  requireNodeData(folder);
   return await setDirectoryAside(folder);
 }
 
 /** The state of a stopped node, including entries that may not be committed. Rejects with `DirectoryLockedError` while it runs. */
 export async function copyDirectory(folder: string): Promise<Backup> {
   checkCall({ folder: text }, folder);
-  refuseWithoutNode(folder);
+  requireNodeData(folder);
   return await holdingLock(folder, () => {
     finishMovingAside(new SystemDisk(), folder);
     return copyOf(folder);
@@ -107,12 +112,17 @@ export async function copyDirectory(folder: string): Promise<Backup> {
 }
 
 /** For several nodes that create a new cluster together: the same list and backup for each. */
-export interface SharedBeginning {
+export interface JointRecoveryOptions {
+  /** The IDs of all nodes that create the cluster, including this one. */
   readonly peers: readonly NodeId[];
+  /** The backup from which all of these nodes start. */
   readonly backup: BackupFile;
 }
 
-export interface FloorOptions {
+/** @deprecated Use {@link JointRecoveryOptions}. */
+export interface SharedBeginning extends JointRecoveryOptions {}
+
+export interface TokenFloorOptions {
   /**
    * The time from which the first fencing tokens are computed. Set it if the clock is wrong. Default: the current time.
    */
@@ -121,7 +131,7 @@ export interface FloorOptions {
 
 /** `finished`: an interrupted earlier run was completed, and nothing else was done. */
 export type Outcome =
-  | (BegunCluster & { readonly kind: 'begun' })
+  | (RecoveredCluster & { readonly kind: 'begun' })
   | { readonly kind: 'finished'; readonly now: Inspection };
 
 /**
@@ -131,8 +141,8 @@ export type Outcome =
  */
 export async function forceNewCluster(
   folder: string,
-  shared?: SharedBeginning,
-  options: FloorOptions = {},
+  shared?: JointRecoveryOptions,
+  options: TokenFloorOptions = {},
 ): Promise<Outcome> {
   checkCall(
     {
@@ -163,7 +173,7 @@ export async function forceNewCluster(
   });
 }
 
-export interface RestoreOptions extends FloorOptions {
+export interface RestoreOptions extends TokenFloorOptions {
   /** The id of the restored node. Default: the id of the node that took the backup. */
   readonly nodeId?: NodeId | undefined;
   /** The nodes that are restored from the same backup and create the cluster together. Default: this node alone. */

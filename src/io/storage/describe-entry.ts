@@ -15,7 +15,7 @@ const VALUE_SHOWN = 48;
 const DATE_MS_MAX = 8.64e15;
 
 /** Plain values for JSON. Undefined for an empty entry, a text for one that cannot be decoded. */
-export function meaningOf(entry: Entry): object | string | undefined {
+export function describeEntry(entry: Entry): object | string | undefined {
   checkCall({ entry: fields({ kind: text, data: bytes }) }, entry);
   const { kind, data } = entry;
   try {
@@ -30,6 +30,11 @@ export function meaningOf(entry: Entry): object | string | undefined {
     if (error instanceof DecodeError) return error.message;
     throw error;
   }
+}
+
+/** @deprecated Use {@link describeEntry}. */
+export function meaningOf(entry: Entry): object | string | undefined {
+  return describeEntry(entry);
 }
 
 function shardMeaning(command: ShardCommand | DecodeError): object | string {

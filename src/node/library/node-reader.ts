@@ -3,7 +3,7 @@ import { ClusterReader } from '../../client/cluster-reader.ts';
 import { NodeSource } from '../../servers/events/node-source.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
 import { ClusterWatch } from '../../client/cluster-watch.ts';
-import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../../model/cluster-source.ts';
 import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
@@ -34,8 +34,8 @@ export function readerOfNode(
 class NonMemberSource implements ClusterSource {
   readonly #own: NodeSource;
   readonly #watch: ClusterWatch;
-  #parts: readonly [ClusterPicture, ClusterPicture | undefined] | undefined;
-  #picture: ClusterPicture | undefined;
+  #parts: readonly [ClusterState, ClusterState | undefined] | undefined;
+  #picture: ClusterState | undefined;
 
   constructor(own: NodeSource, credentials: () => ClusterCredentials | undefined) {
     this.#own = own;
@@ -52,7 +52,7 @@ class NonMemberSource implements ClusterSource {
     return this.#watch.stats().watched;
   }
 
-  picture(): ClusterPicture {
+  picture(): ClusterState {
     const [own, seen] = [this.#own.picture(), this.#watch.picture()];
     if (this.#picture === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
       const { clusterId, leader, shardMap } = seen ?? own;
@@ -75,7 +75,7 @@ class NonMemberSource implements ClusterSource {
 }
 
 /** Of members that keep the shard map. */
-function managementAddresses({ members }: ClusterPicture): string[] {
+function managementAddresses({ members }: ClusterState): string[] {
   return members.flatMap(({ status, tags }) => {
     const role = tags.get(TAG_ROLE);
     const address = tags.get(TAG_EP_MANAGEMENT);

@@ -1,6 +1,6 @@
 /** A `ClusterSource` for a node in this process. It reads the view of the node again only after a change. */
 import { Listeners } from '../../base/listeners.ts';
-import type { ClusterPicture, ClusterSource } from '../../model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../../model/cluster-source.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -10,7 +10,7 @@ export class NodeSource implements ClusterSource {
   readonly #handle: NodeHandle;
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
-  #picture: ClusterPicture | undefined;
+  #picture: ClusterState | undefined;
   #soon: Timer | undefined;
   #hasStopped = false;
 
@@ -29,7 +29,7 @@ export class NodeSource implements ClusterSource {
     return this.#hasStopped;
   }
 
-  picture(): ClusterPicture {
+  picture(): ClusterState {
     // Reading the view may involve another thread, so it is cached until the next change.
     this.#picture ??= this.#read();
     return this.#picture;
@@ -45,7 +45,7 @@ export class NodeSource implements ClusterSource {
     this.#listeners.clear();
   }
 
-  #read(): ClusterPicture {
+  #read(): ClusterState {
     const { clusterName, clusterId, leader, members, shardMap } = this.#handle.view();
     return { clusterName, clusterId, leader, members, shardMap };
   }

@@ -1,19 +1,19 @@
 /** A cluster that a test paints: what it shows, and when it says so. */
 import { Listeners } from '../../../src/base/listeners.ts';
-import type { ClusterPicture, ClusterSource } from '../../../src/model/cluster-source.ts';
+import type { ClusterState, ClusterSource } from '../../../src/model/cluster-source.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
 import { type FakeMember, fakeMember } from '../../fake-node-handle.ts';
 
 export class FakeSource implements ClusterSource {
   readonly #listeners: Listeners = new Listeners();
-  #picture: ClusterPicture | undefined;
+  #picture: ClusterState | undefined;
 
   /** How many listen. */
   get listenerCount(): number {
     return this.#listeners.size;
   }
 
-  picture(): ClusterPicture | undefined {
+  picture(): ClusterState | undefined {
     return this.#picture;
   }
 
@@ -22,8 +22,8 @@ export class FakeSource implements ClusterSource {
   }
 
   /** Shows the fields given, and those before; tells everyone. */
-  show(patch: Partial<ClusterPicture>): void {
-    const nothing: ClusterPicture = {
+  show(patch: Partial<ClusterState>): void {
+    const nothing: ClusterState = {
       clusterName: 'demo',
       clusterId: 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId,
       leader: 'n1' as NodeId,

@@ -245,7 +245,7 @@ describe('a shard that has moved', () => {
   });
 
   it('a call without a deadline waits for its patience; a cancelled one leaves at once', async () => {
-    const at = await rig(['a'], { patienceMs: 80 });
+    const at = await rig(['a'], { waitTimeoutMs: 80 });
     const said = await new Promise<{ code?: number }>((resolve) => {
       at.client.say('1', new Metadata(), {}, (error) => resolve((error ?? {}) as { code?: number }));
     });

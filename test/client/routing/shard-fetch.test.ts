@@ -200,7 +200,7 @@ describe('fetch by shard', () => {
   });
 
   it('ends by signal, by patience, and when too many wait', async () => {
-    const { web } = await rig([], { queuedMax: 1, patienceMs: 300 });
+    const { web } = await rig([], { queuedMax: 1, waitTimeoutMs: 300 });
     const aborter = new AbortController();
     const aborted = web.fetch('/x', { ...of(1), signal: aborter.signal });
     await assert.rejects(web.fetch('/x', of(1)), NoOwnerError);
@@ -231,7 +231,7 @@ describe('fetch by shard with unusual arguments', () => {
   });
 
   it('does not repeat a request whose body is a stream of Node.js', async () => {
-    const { source, servers, web } = await rig(['a'], { patienceMs: 2_000 });
+    const { source, servers, web } = await rig(['a'], { waitTimeoutMs: 2_000 });
     const [a] = servers as [NamedServer];
     show(source, servers, ['a']);
     a.refuse = () => (a.bodies.length === 1 ? { 'funknode-reason': 'moving' } : undefined);
@@ -241,7 +241,7 @@ describe('fetch by shard with unusual arguments', () => {
   });
 
   it('rejects an invalid request with its own error', async () => {
-    const { source, servers, web } = await rig(['a'], { patienceMs: 2_000 });
+    const { source, servers, web } = await rig(['a'], { waitTimeoutMs: 2_000 });
     show(source, servers, ['a']);
     await assert.rejects(web.fetch('/', { ...of(0), body: 'a GET has none' }), TypeError);
     await assert.rejects(web.fetch('/', { ...of(0), headers: { expect: '100-continue' } }), TypeError);
@@ -254,7 +254,7 @@ describe('fetch by shard with unusual arguments', () => {
       sent += 1;
       return response;
     };
-    const { source, servers, web } = await rig(['a'], { fetch: own, patienceMs: 2_000 });
+    const { source, servers, web } = await rig(['a'], { fetch: own, waitTimeoutMs: 2_000 });
     show(source, servers, ['a']);
     assert.equal(await web.fetch('/', { ...of(0), method: 'POST' }), response);
     assert.equal(sent, 1);

@@ -163,12 +163,24 @@ function wordsOf(text: string): readonly string[] {
   return text.match(/[\w$]+|[^\s\w$]/gu) ?? [];
 }
 
-/** Types that no entry point exports, so that no program names them, by their names in released versions. */
+/**
+ * The current names of types, by their names in released versions. Either no entry point exports the type, or its
+ * released name is still exported as a deprecated alias, whose members are checked too.
+ */
 const RENAMED: ReadonlyMap<string, string> = new Map([
   ['Stamp', 'DataId'],
   ['Ailment', 'HealthProblem'],
   ['StorageRoom', 'DiskSpace'],
   ['Founding', 'CreationRecord'],
+  ['TokenQuestion', 'CreateTokenOptions'],
+  ['EventQuestion', 'EventFilter'],
+  ['MemberQuestion', 'MemberFilter'],
+  ['QueryQuestion', 'ClusterQuery'],
+  ['ShardQuestion', 'PlanShardsOptions'],
+  ['ClusterPicture', 'ClusterState'],
+  ['BegunCluster', 'RecoveredCluster'],
+  ['SharedBeginning', 'JointRecoveryOptions'],
+  ['ShardStretch', 'ShardRange'],
 ]);
 
 /** All words of `before` stand in `after`, in their order. */
@@ -200,7 +212,7 @@ function callOf(text: string): Call | undefined {
 }
 
 /** Objects that users make and give to us. */
-const INPUT = /(?:Options?|Hooks|Settings|Question|Change|Request|Config)$/u;
+const INPUT = /(?:Options?|Hooks|Settings|Question|Filter|ClusterQuery|Change|Request|Config)$/u;
 const typeIn = (name: string): string => name.split('.')[0] ?? '';
 
 /** Undefined when whoever used `before` can go on with `after`: more may be there, nothing less. Else what is wrong. */

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import type { Entry, EntryKind } from '../../../src/model/log.ts';
-import { meaningOf } from '../../../src/io/storage/describe-entry.ts';
+import { describeEntry } from '../../../src/io/storage/describe-entry.ts';
 import { encodeCommand, encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../src/wire/kv/batch.ts';
 import { encodeShardCommand } from '../../../src/wire/sharding/map-entry.ts';
@@ -24,7 +24,7 @@ describe('what an entry means', () => {
       encodeKvItem({ kind: 'mutate', mutation: txn, session: undefined }),
       encodeKvItem({ kind: 'openSession' }),
     ];
-    assert.deepEqual(meaningOf(entry(encodeKvCommand(1_000, items))), {
+    assert.deepEqual(describeEntry(entry(encodeKvCommand(1_000, items))), {
       kind: 'kv',
       at: '1970-01-01T00:00:01.000Z',
       items: [
@@ -48,7 +48,7 @@ describe('what an entry means', () => {
       owners,
       ownerOf: Uint16Array.of(0, 1, 1),
     });
-    assert.deepEqual(meaningOf(entry(encodeCommand({ kind: 'shard', bytes }))), {
+    assert.deepEqual(describeEntry(entry(encodeCommand({ kind: 'shard', bytes }))), {
       kind: 'shardPropose',
       term: 2,
       shardCount: 3,
@@ -60,7 +60,7 @@ describe('what an entry means', () => {
   });
 
   it('nothing, and what cannot be read', () => {
-    assert.equal(meaningOf(entry(EMPTY_BYTES, 'noop')), undefined);
-    assert.match(String(meaningOf(entry(Uint8Array.of(99)))), /99/);
+    assert.equal(describeEntry(entry(EMPTY_BYTES, 'noop')), undefined);
+    assert.match(String(describeEntry(entry(Uint8Array.of(99)))), /99/);
   });
 });

@@ -7,7 +7,7 @@ import { after, describe, it } from 'node:test';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DamagedLogError, IdentityMismatchError } from '../../../src/io/storage/disk-errors.ts';
-import { inspectDirectory, refuseWithoutNode, setAside } from '../../../src/io/offline/offline-recovery.ts';
+import { inspectDirectory, requireNodeData, setAside } from '../../../src/io/offline/offline-recovery.ts';
 import { CurrentStorage } from '../../../src/io/storage/current-storage.ts';
 import { encodeCommand } from '../../../src/wire/command/command.ts';
 import { encodeConfiguration } from '../../../src/wire/raft/entry.ts';
@@ -62,7 +62,7 @@ describe('a data directory', () => {
       const after = readdirSync(join(path, 'wal')).map((name) => statSync(join(path, 'wal', name)).size);
       assert.deepEqual(after, before);
       assert.throws(() => inspectDirectory(path), DamagedLogError);
-      refuseWithoutNode(path);
+      requireNodeData(path);
       const wal = readdirSync(join(path, 'wal')).map((name) => readFileSync(join(path, 'wal', name)));
       const aside = await setAside(path);
       assert.equal(aside.nodeId, part === 'IDENTITY' ? undefined : 'n1');

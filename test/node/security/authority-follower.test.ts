@@ -113,7 +113,7 @@ async function advance(
     const changed = new Promise<void>((resolve) => {
       onGossip = resolve;
     });
-    const answer = await client.exchangeAuthority({ exchange, dropsFormer });
+    const answer = await client.rotateCa({ exchange, dropsFormer });
     exchange = answer.exchange;
     if (answer.phase === phase && answer.waitingFor.join() === late) return exchange;
     if (answer.waitingFor.length > 0) await changed;
@@ -140,10 +140,10 @@ describe('an exchange of the certificate authority', { timeout: 120_000 }, () =>
     using client = await connect('n1', former);
     await client.createToken({ nodeRole: 'voter' });
     const exchange = await advance(client, 'trusting', { late: 'n3' });
-    assert.equal((await client.exchangeAuthority({ exchange })).phase, 'trusting');
+    assert.equal((await client.rotateCa({ exchange })).phase, 'trusting');
     const { status } = await client.status();
     assert.deepEqual([status.authorityPhase, status.authorityWaitingFor], ['trusting', ['n3']]);
-    await assert.rejects(client.exchangeAuthority({ exchange: 'other' }), /another CA rotation/);
+    await assert.rejects(client.rotateCa({ exchange: 'other' }), /another CA rotation/);
 
     n3.follow();
     await advance(client, 'signing', { exchange });
@@ -160,7 +160,7 @@ describe('an exchange of the certificate authority', { timeout: 120_000 }, () =>
     (await connect('n3', former)).close();
 
     const { id } = await client.createToken({ nodeRole: 'voter' });
-    await client.exchangeAuthority({ exchange, dropsFormer: true }).catch(() => undefined);
+    await client.rotateCa({ exchange, dropsFormer: true }).catch(() => undefined);
     await Promise.all(
       [...nodes.values()].map(async ({ identity, cluster }) => {
         while (identity.material.authorities.length > 1)
@@ -176,7 +176,7 @@ describe('an exchange of the certificate authority', { timeout: 120_000 }, () =>
     );
     await assert.rejects(connect('n1', former));
     using later = await connect('n1', n2.identity.material);
-    assert.equal((await later.exchangeAuthority({ exchange })).phase, 'ended');
+    assert.equal((await later.rotateCa({ exchange })).phase, 'ended');
     const tokens = await later.tokens();
     assert.deepEqual(
       tokens.map((token) => token.id),

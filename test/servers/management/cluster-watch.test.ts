@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { ClusterWatch } from '../../../src/client/cluster-watch.ts';
 import { shardMapOf } from '../../../src/client/watched-cluster.ts';
 import { shardMapMessage } from '../../../src/servers/management/node-messages.ts';
-import type { ClusterPicture } from '../../../src/model/cluster-source.ts';
+import type { ClusterState } from '../../../src/model/cluster-source.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
@@ -26,10 +26,10 @@ function watchOf(contacts: readonly string[], clusterName?: string): ClusterWatc
 }
 
 /** The first picture that `fits`. */
-async function seen(watch: ClusterWatch, fits: (picture: ClusterPicture) => boolean): Promise<ClusterPicture> {
+async function seen(watch: ClusterWatch, fits: (picture: ClusterState) => boolean): Promise<ClusterState> {
   let end: () => void = () => undefined;
   try {
-    return await new Promise<ClusterPicture>((resolve, reject) => {
+    return await new Promise<ClusterState>((resolve, reject) => {
       const late = setTimeout(() => reject(new Error(`never seen: ${watch.stats().lastError?.message}`)), 8_000);
       const look = (): void => {
         const picture = watch.picture();

@@ -64,8 +64,8 @@ describe('funk.v1.Node: the restart permit', () => {
     await connected(follower, async (client) => {
       const another = client.takeRestartPermit({ holder: 'me', node: 'n1', leaseMs: 5_000 });
       await assert.rejects(another, refusedAs('FUNK_REFUSED', 'FAILED_PRECONDITION'));
-      await assert.rejects(client.giveRestartPermit('me'), refusedAs('FUNK_REFUSED', 'FAILED_PRECONDITION'));
-      assert.equal(await client.giveRestartPermit(), 'n1');
+      await assert.rejects(client.releaseRestartPermit('me'), refusedAs('FUNK_REFUSED', 'FAILED_PRECONDITION'));
+      assert.equal(await client.releaseRestartPermit(), 'n1');
       assert.equal((await client.status()).status.restartPermit, null);
     });
   });
