@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** The program `funkctl`: its commands and options. The code of a command is loaded when it runs. */
 import type { ShardSettingsChange } from '../../src/client.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
 import { Argument, Command, CommanderError, Option } from 'commander';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
@@ -448,7 +449,7 @@ async function run(): Promise<number> {
       if (error.exitCode === 0 || error.exitCode === EXIT_UNKNOWN) return error.exitCode;
       return EXIT_USAGE;
     }
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorMessage(error);
     // A command that has said all sets only the exit code.
     if (text !== '') printNotice(`funkctl: ${text}`);
     return exitCodeOf(error);

@@ -1,4 +1,5 @@
 /** Searches by mDNS, on the interface of `--interface`, else on all of them. */
+import { errorMessage } from '../../src/model/text/error-text.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
 import type { FoundService } from '../../src/servers/discovery/service-table.ts';
 import { chooseInterface, type HostInterface, thisHost } from '../../src/config/host-interface.ts';
@@ -35,7 +36,7 @@ export async function look(options: GlobalOptions, { forMs, wanted, until }: Loo
   const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
   const failure = results.find((result) => result.status === 'rejected');
   if (failure !== undefined && results.every((result) => result.status === 'rejected')) {
-    throw new ExitError(EXIT_REFUSED, `mDNS cannot be used: ${(failure.reason as Error).message}`, {
+    throw new ExitError(EXIT_REFUSED, `mDNS cannot be used: ${errorMessage(failure.reason)}`, {
       cause: failure.reason,
     });
   }

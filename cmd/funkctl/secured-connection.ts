@@ -18,6 +18,7 @@ import {
 import { PEM_BYTES_MAX, readUserFile } from '../../src/io/user-file.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from './exit-codes.ts';
 import type { GlobalOptions, TlsFiles } from './options.ts';
 import { printable, printNotice } from './output.ts';
@@ -137,7 +138,7 @@ async function renewed(
   } catch (error) {
     const leftMs = endsAt - Date.now();
     if (leftMs > WARN_MS && !isExchanging && !(error instanceof CredentialFileError)) return;
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     const ends = isExchanging ? 'when the cluster drops its old CA' : `in ${formatDuration(leftMs)}`;
     printNotice(`funkctl: your certificate expires ${ends} and could not be renewed: ${printable(why)}`);
   }

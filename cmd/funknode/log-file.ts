@@ -3,6 +3,7 @@ import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { ConfigError } from '../../src/config/node-config.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 
 const BYTES_MAX: number = 64 << 20;
 
@@ -22,7 +23,7 @@ export class LogFile extends Writable {
       this.#fd = openSync(this.#path, 'a');
       this.#bytes = fstatSync(this.#fd).size;
     } catch (error) {
-      throw new ConfigError([`log-dir: ${error instanceof Error ? error.message : String(error)}`]);
+      throw new ConfigError([`log-dir: ${errorMessage(error)}`]);
     }
   }
 

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DUMP_FILE, OBJECT_PREFIX } from '../../src/config/options/program.ts';
 import type { FunkNode } from '../../src/index.ts';
 import { makeDirectoryDurablySync, writeDurably } from '../../src/io/storage/durable-files.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 import type { Log } from './logging.ts';
 import { OBJECT_FILE_BYTES_MAX } from './object-files.ts';
 
@@ -49,7 +50,7 @@ export async function keepObjects(node: Store, log: Say, task: ObjectTask): Prom
       [written, reported] = [text, ''];
     } catch (error) {
       signal.throwIfAborted();
-      const problem = `failed to write ${path}, retrying at the next interval: ${messageOf(error)}`;
+      const problem = `failed to write ${path}, retrying at the next interval: ${errorMessage(error)}`;
       if (problem !== reported) log.say('warn', 'object', problem);
       reported = problem;
     }
@@ -73,7 +74,7 @@ async function createObject(
       );
     } catch (error) {
       signal.throwIfAborted();
-      const reason = messageOf(error);
+      const reason = errorMessage(error);
       if (REFUSALS.includes((error as { readonly code?: unknown }).code))
         return log.say('error', 'object', `failed to create ${object}: ${reason}`);
       if (reason !== reported) log.say('warn', 'object', `waiting to create objects: ${reason}`);
@@ -107,8 +108,4 @@ async function writeDump(folder: string, path: string, text: string): Promise<vo
   });
   if (former !== undefined) await writeDurably(path.replace(/\.json$/, '.bak.json'), former, options);
   await writeDurably(path, text, options);
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

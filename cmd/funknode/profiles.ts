@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 import { ConfigError } from '../../src/config/node-config.ts';
+import { errorMessage } from '../../src/model/text/error-text.ts';
 
 export interface ProfileFiles {
   readonly processor: string | undefined;
@@ -37,6 +38,6 @@ function writeProfile(path: string, text: string): void {
   try {
     writeFileSync(path, text);
   } catch (error) {
-    throw new ConfigError([`failed to write the profile: ${error instanceof Error ? error.message : String(error)}`]);
+    throw new ConfigError([`failed to write the profile: ${errorMessage(error)}`]);
   }
 }

@@ -6,6 +6,7 @@ import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
 import { type ClusterId, isClusterId, isNodeId, type LogIndex, type DataId } from '../model/ids.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
@@ -153,7 +154,7 @@ export class EffectRunner implements Performer {
 
   /** Stops the node. The core blames the disk, so failures with another cause do not go through it. */
   onStorageFailure(error: unknown): void {
-    const reason = messageOf(error);
+    const reason = errorMessage(error);
     if (error instanceof DiskFailedError && isOutOfDescriptors(error.errno))
       this.#parts.stop(reason, EXIT_NO_DESCRIPTORS);
     else if (error instanceof StoreBrokenError) this.#parts.stop(reason, EXIT_FAILED);
@@ -182,7 +183,7 @@ export class EffectRunner implements Performer {
       .then(() => writeKeyringFile(keyringFile, keys))
       .then(
         () => this.#parts.post({ kind: 'keyringSaved', save, error: undefined }),
-        (error: unknown) => this.#parts.post({ kind: 'keyringSaved', save, error: messageOf(error) }),
+        (error: unknown) => this.#parts.post({ kind: 'keyringSaved', save, error: errorMessage(error) }),
       );
   }
 
@@ -215,8 +216,4 @@ export class EffectRunner implements Performer {
         return unreachable(effect);
     }
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

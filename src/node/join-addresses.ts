@@ -4,6 +4,7 @@ import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import { JoinSeeker } from '../servers/discovery/join-seeker.ts';
 import { type ResolvedJoin, resolveJoin } from '../servers/discovery/resolve-join.ts';
 
@@ -42,6 +43,6 @@ async function gossipOf(name: string): Promise<JoinName> {
     if (failures[0] !== undefined) throw new Error(`the node's gossip address is ${failures[0]}`);
     return { name, addresses: endpoints };
   } catch (error) {
-    return { name, addresses: [], problem: error instanceof Error ? error.message : String(error) };
+    return { name, addresses: [], problem: errorMessage(error) };
   }
 }

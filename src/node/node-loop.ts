@@ -21,6 +21,7 @@ import type { LoopStats } from '../model/node-stats.ts';
 import type { StoreAnswer, StoreRequest } from '../model/store-request.ts';
 import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
+import { errorStack } from '../model/text/error-text.ts';
 import { StoreWatches } from './store-watches.ts';
 import { withoutReplaced } from './turn-events.ts';
 import { InvariantError } from '../base/assert.ts';
@@ -274,7 +275,7 @@ export class NodeLoop {
       this.#run();
     } catch (error) {
       // The core's state may be inconsistent, or an effect that it relies on is lost: it gets no further turn.
-      const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
+      const what = errorStack(error);
       const exitCode = this.#isInCore || error instanceof InvariantError ? EXIT_BROKEN : EXIT_FAILED;
       this.#performer.perform({ kind: 'stop', reason: `the node loop failed: ${what}`, exitCode });
     }

@@ -15,6 +15,7 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ContainedFailures } from '../model/contained-failures.ts';
 import type { ConnectionBudget } from '../model/connection-budget.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 
 export interface NodeSockets {
   readonly gossip: GossipSockets;
@@ -102,6 +103,6 @@ async function openEtcd(config: EtcdConfig, post: (told: EtcdInput) => void, log
   try {
     return await EtcdLink.open(config, post, logger);
   } catch (error) {
-    throw new ConfigError([`etcd: ${error instanceof Error ? error.message : String(error)}`]);
+    throw new ConfigError([`etcd: ${errorMessage(error)}`]);
   }
 }

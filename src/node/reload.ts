@@ -5,6 +5,7 @@ import type { ReloadReport } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { TAG_PRIORITY, TAG_WEIGHT } from '../model/tags.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeLoop } from './node-loop.ts';
 import { ownTags } from './own-tags.ts';
 import type { SecuredNode } from './security/secured-node.ts';
@@ -46,7 +47,7 @@ export async function reloadNode(
       for (const key of live)
         if (key === 'shardWeight' || key === 'leaderPriority') changed.push(optionText(key, next));
     } catch (error) {
-      refused.push(`tag: ${messageOf(error)}`);
+      refused.push(`tag: ${errorMessage(error)}`);
       const { tags: kept, shardWeight, leaderPriority } = given;
       taken = { ...taken, ...{ tag: kept }, tags: kept, shardWeight, leaderPriority };
     }
@@ -100,8 +101,4 @@ type Material = SecuredNode['identity']['material'];
 
 function isSameMaterial(a: Material, b: Material): boolean {
   return a.certificate === b.certificate && a.key === b.key && a.authorities.join() === b.authorities.join();
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -19,6 +19,7 @@ import { type ClusterId, type MemberId, nodeIdOf } from '../model/ids.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_EP_SERF } from '../model/tags.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import { readFollowed } from './effect-runner.ts';
 import type { NodeRunner, NodeRunnerHooks } from './node-runner.ts';
 
@@ -197,7 +198,7 @@ class StandIns {
     this.#running.set(slot.path, standIn);
     const what = `this process temporarily runs voter ${nodeIdOf(slot.member)} from ${slot.path}`;
     this.#log('info', `the cluster has no leader, so ${what}`);
-    node.start().catch((error: unknown) => onFailed(error instanceof Error ? error.message : String(error)));
+    node.start().catch((error: unknown) => onFailed(errorMessage(error)));
   }
 
   /** Also interrupts a graceful stop. */

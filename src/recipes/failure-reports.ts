@@ -1,4 +1,5 @@
 /** Where the errors of background work go. Neither an error nor a failing callback may end the process. */
+import { errorMessage } from '../model/text/error-text.ts';
 
 export type ErrorListener = (error: unknown) => void;
 
@@ -22,11 +23,7 @@ export function callGuarded(what: string, callback: () => unknown): void {
 
 /** For anything that can be thrown. */
 export function describeError(error: unknown): string {
-  try {
-    return String(error instanceof Error ? error.message : error).slice(0, STORED_CHARS_MAX);
-  } catch {
-    return 'a value that cannot be converted to text';
-  }
+  return errorMessage(error).slice(0, STORED_CHARS_MAX);
 }
 
 function warn(what: string, error: unknown): void {

@@ -1,4 +1,5 @@
 /** Whether the store answers. */
+import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import type { FollowOptions } from './follow.ts';
@@ -41,6 +42,6 @@ async function problem(context: Context, limitMs: number): Promise<string> {
     return '';
   } catch (error) {
     if (error instanceof StoreRefusedError && /permission denied/.test(error.message)) return '';
-    return error instanceof Error ? error.message : String(error);
+    return errorMessage(error);
   }
 }

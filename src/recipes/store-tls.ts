@@ -10,6 +10,7 @@ import { type ClusterTls, clusterTls } from '../io/tls/secure-options.ts';
 import { EtcdCertificates } from '../io/etcd-client/etcd-certificates.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { ResolvedSource } from './source.ts';
 
 /** How often a credential or the certificate of a node is checked for renewal, while requests are sent. */
@@ -36,7 +37,7 @@ export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
     return await fromFiles(source);
   } catch (error) {
     const what = credentials === undefined ? 'certificate files' : 'credentials';
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     throw new InvalidArgumentError(`the ${what} cannot be used: ${why}`, { cause: error });
   }
 }

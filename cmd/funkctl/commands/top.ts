@@ -1,5 +1,6 @@
 /** `funkctl top`: the first view of the console in a terminal, until Ctrl-C or q. Elsewhere it prints the present state once. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { findingsOf } from '../../../src/model/verdict.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -85,7 +86,7 @@ class TopScreen {
         if (signal.aborted) return;
         // At the start there is no other node to ask.
         if (this.#state.facts(Date.now()) === undefined) throw error;
-        this.#problem = error instanceof Error ? error.message : String(error);
+        this.#problem = errorMessage(error);
       }
       this.#draw();
       await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined); // ended meanwhile

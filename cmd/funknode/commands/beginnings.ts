@@ -1,5 +1,6 @@
 /** `funknode backup`, `restore` and `recover force-new-cluster`: backups of the replicated state, and new clusters made from them. raft.md 14, R-4, R-5. */
 import type { Command } from 'commander';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   type Backup,
   copyDirectory,
@@ -182,7 +183,7 @@ function readPeers(path: string): NodeId[] {
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    throw new ConfigError([`${problem}: ${cause instanceof Error ? cause.message : String(cause)}`]);
+    throw new ConfigError([`${problem}: ${errorMessage(cause)}`]);
   }
   if (!Array.isArray(value) || value.length === 0 || value.length > PEERS_MAX) throw new ConfigError([problem]);
   const peers = value.map((peer: unknown) => nodeIdOf(String(peer), path));

@@ -1,6 +1,7 @@
 /** What the program does around and beside its node, by options that the library does not have. */
 import type { FunkNode } from '../../../src/index.ts';
 import type { NodeConfig } from '../../../src/config/node-config.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import type { Log } from '../logging.ts';
 import { programOption, type Settings } from '../settings.ts';
 
@@ -59,7 +60,7 @@ function besideNode(
 ): () => void {
   const ended = new AbortController();
   const failed = (error: unknown): void => {
-    if (!ended.signal.aborted) log.say('error', 'program', error instanceof Error ? error.message : String(error));
+    if (!ended.signal.aborted) log.say('error', 'program', errorMessage(error));
   };
   upgradeAsked
     .then(async () => {

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   adminCredential,
   newRootPassword,
@@ -124,7 +125,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
         printNotice(`${WHERE_DATA_IS}`);
       return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE;
     }
-    const problems = error instanceof ConfigError ? error.problems : [(error as Error).message];
+    const problems = error instanceof ConfigError ? error.problems : [errorMessage(error)];
     for (const problem of problems) printNotice(`funknode: ${problem}`);
     return exitCodeOf(error);
   }

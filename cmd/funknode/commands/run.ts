@@ -2,6 +2,7 @@
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
+import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { bannerFields, bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
@@ -98,7 +99,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     return EXIT_DONE;
   } catch (error) {
     endShow();
-    log.say('error', 'failed', (error as Error).message);
+    log.say('error', 'failed', errorMessage(error));
     await node.stop().catch((later: unknown) => log.say('error', 'failed', String(later)));
     return exitCodeOf(error);
   }
@@ -127,7 +128,7 @@ function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
  */
 function crashLoudly(log: Log): void {
   const crash = (error: unknown): void => {
-    log.say('error', 'broken', error instanceof Error ? (error.stack ?? error.message) : String(error));
+    log.say('error', 'broken', errorStack(error));
     process.exit(EXIT_FAILED);
   };
   process.on('uncaughtException', crash);

@@ -10,6 +10,7 @@ import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts
 import type { FunkNode } from '../../../src/index.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../../src/io/user-file.ts';
 import { TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { EXIT_DONE } from '../exit-codes.ts';
 import type { Log } from '../logging.ts';
@@ -62,7 +63,7 @@ function signalNode(folder: string, recordedPid: number): number {
 }
 
 function refusal(folder: string, cause: unknown): ConfigError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = errorMessage(cause);
   return new ConfigError([`signal-upgrade: the node on ${folder} was not signalled: ${reason}`]);
 }
 
@@ -96,7 +97,7 @@ async function permitRefusal(node: FunkNode): Promise<string | undefined> {
   } catch (error) {
     // In a secured cluster only voters may ask for it; a node without a vote harms nobody when it restarts.
     if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED') return undefined;
-    return error instanceof Error ? error.message : String(error);
+    return errorMessage(error);
   }
 }
 

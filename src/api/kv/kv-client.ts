@@ -3,6 +3,7 @@
  * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { abortable, withTimeLimit } from '../abortable.ts';
 import { checkArguments } from '../checked-methods.ts';
 import { assert } from '../../base/assert.ts';
@@ -274,7 +275,7 @@ export class KvClient implements AsyncDisposable {
       if (tried.kind === 'failed') {
         if (!isUncertain || SETTLED.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
-        const refusal = error instanceof Error ? error.message : String(error);
+        const refusal = errorMessage(error);
         throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${UNKNOWN}`, { cause: error });
       }
       if (tried.kind === 'expired' && isUncertain)

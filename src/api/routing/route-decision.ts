@@ -3,7 +3,8 @@ import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import { isShardOf } from '../../model/shard-functions.ts';
 import type { Ownership, ShardMap } from '../../model/shard-map.ts';
-import { describeThrown, RouteError } from './route-error.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
+import { RouteError } from './route-error.ts';
 
 /** State of the cluster. */
 export interface RouteFacts {
@@ -111,12 +112,12 @@ function shardIn(question: RouteQuestion, shardCount: number): ShardId | RouteEr
   try {
     shard = question.shardOf(shardCount);
   } catch (cause) {
-    return new RouteError('bad-key', `cannot determine the shard from the request: ${describeThrown(cause)}`, {
+    return new RouteError('bad-key', `cannot determine the shard from the request: ${errorMessage(cause)}`, {
       cause,
     });
   }
   if (isShardOf(shard, shardCount)) return shard;
-  return new RouteError('bad-key', `${describeThrown(shard)} is not a valid shard: there are ${shardCount} shards`);
+  return new RouteError('bad-key', `${errorMessage(shard)} is not a valid shard: there are ${shardCount} shards`);
 }
 
 /** Rejects the result of an `async` shard function. Its promise must not end the process as an unhandled rejection. */

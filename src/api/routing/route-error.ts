@@ -53,15 +53,6 @@ export function isForAnotherNode(reason: RouteReason | undefined): reason is Rou
   return reason === 'moved' || reason === 'stopping';
 }
 
-/** Any value can be thrown, including one that cannot be converted to a string. */
-export function describeThrown(thrown: unknown): string {
-  try {
-    return String(thrown instanceof Error ? thrown.message : thrown);
-  } catch {
-    return 'an unprintable value';
-  }
-}
-
 /** Headers of a refusal. */
 export function refusalHeaders(error: RouteError): Record<string, string> {
   const headers: Record<string, string> = { [HEADER_REASON]: error.reason };

@@ -16,7 +16,6 @@ import {
 import type { Random } from '../../base/random.ts';
 import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
 import { RequestTrace, type WaitCause } from '../../api/routing/request-trace.ts';
-import { describeThrown } from '../../api/routing/route-error.ts';
 import {
   HEADER_MAP,
   HEADER_REDIRECT,
@@ -25,6 +24,7 @@ import {
   type RouteAnswer,
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { leftMsUntil } from './deadlines.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
@@ -204,7 +204,7 @@ export class ShardCall implements Call {
       target = this.#host.owners.choose(this.#shardOf);
     } catch (error) {
       // The error comes from the key or the `shardOf` of the caller.
-      return this.#end({ code: Status.INVALID_ARGUMENT, details: describeThrown(error), metadata: new Metadata() });
+      return this.#end({ code: Status.INVALID_ARGUMENT, details: errorMessage(error), metadata: new Metadata() });
     }
     if ('why' in target) return this.#wait(target.why, target.reason);
     try {
@@ -217,7 +217,7 @@ export class ShardCall implements Call {
       this.#inner = undefined;
       this.#end({
         code: Status.INTERNAL,
-        details: `failed to send: ${describeThrown(error)}`,
+        details: `failed to send: ${errorMessage(error)}`,
         metadata: new Metadata(),
       });
     }

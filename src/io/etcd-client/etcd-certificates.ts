@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import * as grpc from '@grpc/grpc-js';
 import type { Logger } from '../../model/ports/logger.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { type PemReading, readCertificates, readPem } from '../tls/pem-files.ts';
 import { trustAnchors } from '../tls/trust-anchors.ts';
 import { systemAuthorities } from './system-authorities.ts';
@@ -107,7 +108,7 @@ async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles, reading
       user: /^CN=(.*)$/m.exec(subject ?? '')?.[1],
     };
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     throw new Error(`TLS cannot use the certificate in ${certFile} with the key in ${keyFile}: ${reason}`, { cause });
   }
 }

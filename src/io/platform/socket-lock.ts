@@ -10,6 +10,7 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { type FileLock, LockingUnavailableError } from './lock-file.ts';
 import { hasCode, ignoring } from './system-error.ts';
 
@@ -82,7 +83,7 @@ async function listenIn(directory: string, name: string): Promise<(currentPath: 
     await once(server.listen({ path: socketAddress(directory, fd, name), exclusive: true }), 'listening');
   } catch (cause) {
     stop(directory);
-    const reason = `no Unix socket can be created in ${dirname(directory)} (${(cause as Error).message})`;
+    const reason = `no Unix socket can be created in ${dirname(directory)} (${errorMessage(cause)})`;
     throw new LockingUnavailableError(`${reason}, and the program \`flock\` of util-linux is missing`, { cause });
   }
   // A failed accept (EMFILE) does not affect the lock.

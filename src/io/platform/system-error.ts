@@ -1,4 +1,5 @@
 /** Error codes of system calls, such as `ENOENT`. */
+import { errorMessage } from '../../model/text/error-text.ts';
 
 export function hasCode(error: unknown, codes: readonly string[]): boolean {
   // Not `instanceof Error`: under Jest, Node.js's own errors come from another realm.
@@ -13,4 +14,9 @@ export function ignoring<T>(codes: readonly string[], call: () => T): T | undefi
     if (hasCode(error, codes)) return undefined;
     throw error;
   }
+}
+
+/** Returns the message of a failed file operation without its trailing system call and path. */
+export function messageWithoutPath(error: unknown): string {
+  return errorMessage(error).replace(/, \w+ '.*'$/, '');
 }

@@ -20,6 +20,7 @@ import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { Configuration, LogId, RecoveredLog } from '../../model/log.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { decodeConfiguration } from '../../wire/raft/entry.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
 import {
@@ -121,7 +122,7 @@ export async function tryLockFolder(folder: string): Promise<DirectoryLock | und
     return lock;
   } catch (cause) {
     lock?.release();
-    throw new DirectoryUnusableError(folder, (cause as Error).message, { cause });
+    throw new DirectoryUnusableError(folder, errorMessage(cause), { cause });
   }
 }
 
@@ -156,7 +157,7 @@ export function makeFolder(folder: string): void {
     makeDirectoryDurablySync(folder);
   } catch (cause) {
     const advice = isInMissingHome(folder) ? '; this user has no home directory: set --data-dir or XDG_STATE_HOME' : '';
-    throw new DirectoryUnusableError(folder, `${cause instanceof Error ? cause.message : String(cause)}${advice}`, {
+    throw new DirectoryUnusableError(folder, `${errorMessage(cause)}${advice}`, {
       cause,
     });
   }

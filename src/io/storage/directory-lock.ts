@@ -1,6 +1,7 @@
 /** The lock of a data directory. It ends with the process; a pid file would not do, since two processes could both judge it stale. raft.md 11.1. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { checkCall, text } from '../../base/arguments.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { fileLockHolder, lastLockHolder, tryFileLock } from '../platform/file-lock.ts';
 import { type FileLock, LockingUnavailableError } from '../platform/lock-file.ts';
 import { DirectoryUnusableError, FlockUnusableError } from './disk-errors.ts';
@@ -17,7 +18,7 @@ export class DirectoryLock {
     for (;;) {
       const lock = await tryFileLock(path).catch((cause: unknown) => {
         if (cause instanceof LockingUnavailableError) throw toFlockUnusable(cause);
-        throw new DirectoryUnusableError(path, `its lock file cannot be opened: ${(cause as Error).message}`, {
+        throw new DirectoryUnusableError(path, `its lock file cannot be opened: ${errorMessage(cause)}`, {
           cause,
         });
       });

@@ -2,6 +2,7 @@
 import type { ClusterId } from '../../model/ids.ts';
 import type { RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
+import { errorStack } from '../../model/text/error-text.ts';
 import {
   DamagedLogError,
   DiskFailedError,
@@ -70,7 +71,7 @@ export function failureOf(error: unknown): LogFailure {
     return { kind: 'disk', operation: error.operation, path: error.path, errno: error.errno };
   if (error instanceof StoreRefusedError) return { kind: 'refused', message: error.message };
   if (error instanceof IdentityMismatchError) return { kind: 'identity', message: error.message };
-  return { kind: 'broken', message: error instanceof Error ? (error.stack ?? error.message) : String(error) };
+  return { kind: 'broken', message: errorStack(error) };
 }
 
 export function errorOf(failure: LogFailure): StorageError {

@@ -2,6 +2,7 @@
 import * as fs from 'node:fs';
 import { resolve } from 'node:path';
 import { randomBytes } from 'node:crypto';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { DirectoryUnusableError } from './disk-errors.ts';
 import { makeDirectoryDurablySync, syncDirectorySync } from './durable-files.ts';
 import { linkDirectory } from '../platform/files.ts';
@@ -20,6 +21,6 @@ export function placeLog(folder: string, walDir: string): void {
     linkDirectory(target, link);
     syncDirectorySync(folder);
   } catch (cause) {
-    throw new DirectoryUnusableError(walDir, cause instanceof Error ? cause.message : String(cause), { cause });
+    throw new DirectoryUnusableError(walDir, errorMessage(cause), { cause });
   }
 }

@@ -6,6 +6,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { checkCall, text } from '../../base/arguments.ts';
 import { FunkError } from '../../base/errors.ts';
+import { messageWithoutPath } from '../platform/system-error.ts';
 import { makeDirectoryDurablySync, syncDirectorySync, writeDurablySync } from '../storage/durable-files.ts';
 import { readUserFile } from '../user-file.ts';
 import type { TlsMaterial } from './tls-identity.ts';
@@ -62,7 +63,7 @@ export function writeCredential(credential: Credential, path: string): void {
     makeDirectoryDurablySync(dirname(path));
     writeDurablySync(path, `${content}\n`, { isShared: true });
   } catch (error) {
-    throw new CredentialFileError(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
+    throw new CredentialFileError(`${path} cannot be written: ${messageWithoutPath(error)}`, { cause: error });
   }
 }
 
@@ -99,7 +100,7 @@ export function deleteCredential({ path }: StoredCredential): void {
     rmSync(path);
     syncDirectorySync(dirname(path));
   } catch (error) {
-    throw new CredentialFileError(`${path} cannot be deleted: ${reasonOf(error)}`, { cause: error });
+    throw new CredentialFileError(`${path} cannot be deleted: ${messageWithoutPath(error)}`, { cause: error });
   }
 }
 
@@ -110,7 +111,7 @@ function filesIn(folder: string): readonly string[] {
       .sort();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw new CredentialFileError(`${folder} cannot be read: ${reasonOf(error)}`, { cause: error });
+    throw new CredentialFileError(`${folder} cannot be read: ${messageWithoutPath(error)}`, { cause: error });
   }
 }
 
@@ -143,8 +144,4 @@ function isText(value: unknown): value is string {
 
 function areTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every(isText);
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message.replace(/, \w+ '.*'$/, '') : String(error);
 }

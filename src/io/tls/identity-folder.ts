@@ -14,6 +14,7 @@ import { dirname, join } from 'node:path';
 import { encodeBase64 } from '../../base/base64.ts';
 import { FunkError } from '../../base/errors.ts';
 import { type Identity, parseIdentityUri } from '../../model/identity.ts';
+import { messageWithoutPath } from '../platform/system-error.ts';
 import {
   makeDirectoryDurablySync,
   removeDurablySync,
@@ -119,7 +120,7 @@ export class IdentityFolder {
       syncDirectorySync(dirname(this.path));
       if (former !== undefined) removeDurablySync(former);
     } catch (error) {
-      throw new IdentityFolderError(`${this.path} cannot be written: ${reasonOf(error)}`, { cause: error });
+      throw new IdentityFolderError(`${this.path} cannot be written: ${messageWithoutPath(error)}`, { cause: error });
     }
   }
 
@@ -159,7 +160,7 @@ export class IdentityFolder {
         chmodSync(path, FILE_MODE);
         return [`${was}; its mode was reset to 0600. If someone may have read it, replace the cluster's certificates`];
       } catch (error) {
-        return [`${was}, and its mode cannot be changed: ${reasonOf(error)}`];
+        return [`${was}, and its mode cannot be changed: ${messageWithoutPath(error)}`];
       }
     });
   }
@@ -175,7 +176,7 @@ export class IdentityFolder {
       renameSync(this.#draft, this.path);
       syncDirectorySync(dirname(this.path));
     } catch (error) {
-      throw new IdentityFolderError(`${this.path} cannot be written: ${reasonOf(error)}`, { cause: error });
+      throw new IdentityFolderError(`${this.path} cannot be written: ${messageWithoutPath(error)}`, { cause: error });
     }
   }
 
@@ -192,7 +193,7 @@ export class IdentityFolder {
     try {
       writeDurablySync(path, text);
     } catch (error) {
-      throw new IdentityFolderError(`${path} cannot be written: ${reasonOf(error)}`, { cause: error });
+      throw new IdentityFolderError(`${path} cannot be written: ${messageWithoutPath(error)}`, { cause: error });
     }
   }
 
@@ -201,7 +202,9 @@ export class IdentityFolder {
     try {
       return readFileSync(path, 'utf8');
     } catch (error) {
-      throw new IdentityFolderError(`${path} cannot be read: ${reasonOf(error)}${this.#advice}`, { cause: error });
+      throw new IdentityFolderError(`${path} cannot be read: ${messageWithoutPath(error)}${this.#advice}`, {
+        cause: error,
+      });
     }
   }
 
@@ -245,8 +248,4 @@ export function identityOf(certificate: string): Identity | undefined {
 
 function keyringText(keys: readonly Uint8Array[]): string {
   return `${JSON.stringify(keys.map(encodeBase64), null, 2)}\n`;
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message.replace(/, \w+ '.*'$/, '') : String(error);
 }

@@ -3,6 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import type { Logger } from '../../model/ports/logger.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { certificateProblem } from './certificate-problems.ts';
 import { CurrentIdentity } from './current-identity.ts';
 import { OwnCertificateError, type PemReading, readCertificates, readPem } from './pem-files.ts';
@@ -99,7 +100,7 @@ export class OwnCertificates implements Disposable {
       return undefined;
     } catch (error) {
       // The key may be newer than its certificate, which will follow.
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       logger.log('warn', 'security', {
         text: `failed to reload the certificates, so the previous ones remain in use: ${reason}`,
       });
@@ -127,7 +128,7 @@ function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, r
     // OpenSSL refuses weak keys and digests only here.
     createSecureContext({ cert: certificate, key });
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     throw new OwnCertificateError(`TLS cannot use the certificate in ${certFile} (${reason}): issue a new one`, {
       cause,
     });

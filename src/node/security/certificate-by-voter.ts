@@ -4,6 +4,7 @@ import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { parseEndpoint } from '../../model/endpoint.ts';
 import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { hostsOf, type NodeSecurity } from './open-security.ts';
 
 export interface VoterQuestion {
@@ -34,7 +35,7 @@ export async function certificateByVoter(
       reasons.push(`${name}: it does not sign with the new CA yet`);
     } catch (error) {
       signal.throwIfAborted();
-      reasons.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+      reasons.push(`${name}: ${errorMessage(error)}`);
     }
   }
   throw new Error(reasons.join('; ') || 'no voter is reachable');

@@ -4,6 +4,7 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardState } from '../../model/shard-map.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -283,7 +284,7 @@ export class ThreadNode implements NodeRunner {
 }
 
 function threadError(source: WorkerSource, cause: unknown): NodeThreadError {
-  const message = cause instanceof Error ? cause.message : String(cause);
+  const message = errorMessage(cause);
   const place = 'file' in source ? String(source.file) : 'bundled';
   return new NodeThreadError(`the node's thread (${place}) failed: ${message}`, { cause });
 }

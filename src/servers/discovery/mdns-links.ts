@@ -4,6 +4,7 @@
  */
 import type { RemoteInfo } from 'node:dgram';
 import { isIPv6Address } from '../../base/ip-family.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { Question, Reply } from './announcement.ts';
 import {
   keyOfLink,
@@ -133,7 +134,7 @@ export class MdnsLinks implements AsyncDisposable {
     try {
       return linksOf(this.#options.on, machineInterfaces(), this.#options.reach);
     } catch (error) {
-      this.#warn(`failed to list the network interfaces: ${(error as Error).message}`);
+      this.#warn(`failed to list the network interfaces: ${errorMessage(error)}`);
       return [...this.#sockets.values()].map(({ link }) => link);
     }
   }

@@ -4,6 +4,7 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { isIP } from 'node:net';
 import makeMdns from 'multicast-dns';
 import { FunkError } from '../../base/errors.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { Question, Reply } from './announcement.ts';
 import { contains, type MdnsLink } from './links.ts';
 import { type DnsRecord, labelOf, SERVICE_TYPE } from './records.ts';
@@ -122,7 +123,7 @@ export class MdnsSocket implements AsyncDisposable {
       });
     } catch (error) {
       await opened.close();
-      throw new DiscoveryError(`mDNS on ${nameOf(link)}: ${(error as Error).message}`, { cause: error });
+      throw new DiscoveryError(`mDNS on ${nameOf(link)}: ${errorMessage(error)}`, { cause: error });
     }
     fail = tell;
     return opened;
@@ -217,7 +218,7 @@ export class MdnsSocket implements AsyncDisposable {
       this.#socket.setMulticastTTL(255);
       this.#socket.setMulticastLoopback(true);
     } catch (error) {
-      this.#listener.onWarning(`mDNS on ${nameOf(this.#link)}: ${(error as Error).message}`);
+      this.#listener.onWarning(`mDNS on ${nameOf(this.#link)}: ${errorMessage(error)}`);
     }
   }
 

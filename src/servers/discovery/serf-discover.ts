@@ -5,6 +5,7 @@
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { MdnsInterface } from './links.ts';
 import { MdnsLinks } from './mdns-links.ts';
 import type { HeardQuery } from './mdns-socket.ts';
@@ -143,7 +144,7 @@ export class SerfDiscover implements AsyncDisposable {
     this.#options
       .join(peers)
       .catch((error: unknown) => {
-        this.#options.onWarning(`found a node through mDNS, but failed to join it: ${(error as Error).message}`);
+        this.#options.onWarning(`found a node through mDNS, but failed to join it: ${errorMessage(error)}`);
       })
       .finally(() => {
         this.#isJoining = false;

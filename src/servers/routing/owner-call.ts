@@ -1,6 +1,7 @@
 /** A gRPC call that is forwarded to the owner of its shard: messages pass as bytes in both directions, with backpressure. */
 import { type Metadata, Metadata as GrpcMetadata, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { type ClientHttp2Session, type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { FrameReader, frameOf } from './grpc-frames.ts';
 
 export interface OwnerCallEvents {
@@ -123,7 +124,7 @@ export class OwnerCall {
     try {
       messages = this.#frames.push(chunk);
     } catch (error) {
-      const details = error instanceof Error ? error.message : String(error);
+      const details = errorMessage(error);
       this.#end({ status: statusOf(Status.RESOURCE_EXHAUSTED, details), how: 'answered', isBare: !this.#hasMetadata });
       return;
     }

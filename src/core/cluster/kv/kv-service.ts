@@ -13,6 +13,7 @@ import type { KvDeskStats } from '../../../model/node-stats.ts';
 import type { KvReply, KvRequest, Revision } from '../../../model/kv.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
 import type { Entry } from '../../../model/log.ts';
+import { errorMessage } from '../../../model/text/error-text.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem } from '../../../wire/kv/batch.ts';
@@ -157,7 +158,7 @@ export class KvService {
     try {
       return carriedStoreRequest(request, this.#leases.ttlMin, this.#context);
     } catch (error) {
-      return `failed to encode the request: ${error instanceof Error ? error.message : String(error)}`;
+      return `failed to encode the request: ${errorMessage(error)}`;
     }
   }
 

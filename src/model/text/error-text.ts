@@ -1,0 +1,21 @@
+/** Converts thrown values to text. Any value can be thrown, so these functions accept anything and never throw. */
+
+/** Returns the message of an error, or the string form of any other value. */
+export function errorMessage(error: unknown): string {
+  return textOf(error, 'message');
+}
+
+/** Returns the stack trace of an error, or its message if it has none. */
+export function errorStack(error: unknown): string {
+  return textOf(error, 'stack');
+}
+
+function textOf(error: unknown, field: 'message' | 'stack'): string {
+  try {
+    // This avoids `instanceof Error`, because under Jest the errors of Node.js come from another realm.
+    const fields = error as Partial<Error> | null | undefined;
+    return String(fields?.[field] ?? fields?.message ?? error);
+  } catch {
+    return 'a value that cannot be converted to text';
+  }
+}
