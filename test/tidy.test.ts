@@ -29,7 +29,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'servers/events': 'base model io api',
   'servers/management': 'base model wire gen io api',
   'servers/metrics': 'base model io api',
-  'servers/routing': 'base model api',
+  'servers/routing': 'base model io api',
   'servers/serf-rpc': 'base model wire api',
   client: 'base model wire gen io api',
   recipes: 'base model wire gen io api client',

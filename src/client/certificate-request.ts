@@ -2,6 +2,7 @@
 import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
 import { X509Certificate } from 'node:crypto';
 import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCertificateResponse.ts';
+import { deadlineIn } from '../io/deadlines.ts';
 import { type Authority, EARLY_START_MS, newKeyPair } from '../io/tls/authority.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { authorityIn, certificatesIn } from '../io/tls/identity-folder.ts';
@@ -13,7 +14,7 @@ import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
 import type { ClusterId } from '../model/ids.ts';
 import type { NodeKind } from '../model/node-state.ts';
-import { CHANNEL_OPTIONS, deadlineIn } from '../api/management/grpc-options.ts';
+import { CHANNEL_OPTIONS } from '../api/management/grpc-options.ts';
 import { loadProtos } from '../api/management/protos.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { callUnary } from '../api/management/unary-call.ts';

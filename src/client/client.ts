@@ -10,6 +10,7 @@ import type { Token__Output } from '../gen/funk/v1/Token.ts';
 import type { ExchangeAuthorityResponse__Output } from '../gen/funk/v1/ExchangeAuthorityResponse.ts';
 import type { WhoAmIResponse__Output } from '../gen/funk/v1/WhoAmIResponse.ts';
 import type { ListNodesResponse__Output } from '../gen/managepb/ListNodesResponse.ts';
+import { deadlineIn } from '../io/deadlines.ts';
 import type { KeyOperation } from '../model/gossip-request.ts';
 import { checkCall } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
@@ -58,7 +59,6 @@ import type { ClientConnection } from './client-connection.ts';
 import { openConnection, readStream, toClientError } from './management-calls.ts';
 import { OperationsClient } from './operations-client.ts';
 import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
-import { deadlineIn } from '../api/management/grpc-options.ts';
 import type { Protos } from '../api/management/protos.ts';
 import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
 

@@ -1,8 +1,9 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
 import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
+import { deadlineIn, earlierDeadline } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
-import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline, keepaliveOptions } from '../api/management/grpc-options.ts';
+import { CHANNEL_OPTIONS, keepaliveOptions } from '../api/management/grpc-options.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
 import { ClientConnection } from './client-connection.ts';

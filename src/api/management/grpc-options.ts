@@ -38,24 +38,6 @@ export const SERVER_OPTIONS: ChannelOptions = {
   'grpc.keepalive_permit_without_calls': 1,
 };
 
-/** The deadline `ms` from now. gRPC deadlines are wall-clock times. */
-export function deadlineIn(ms: number): Date {
-  const at = new Date();
-  at.setMilliseconds(at.getMilliseconds() + ms);
-  return at;
-}
-
-/** Milliseconds until a deadline, 0 when it is over; Infinity for none. */
-export function leftMsUntil(deadline: Date | number): number {
-  const now = new Date();
-  return Math.max(0, Number(deadline) - now.getTime());
-}
-
-/** The earlier of two deadlines; Infinity means none. */
-export function earlierDeadline(a: Date | number, b: Date): Date {
-  return Number(a) < b.getTime() ? new Date(a) : b;
-}
-
 export function keepaliveOptions(keepalive: { readonly timeMs: number; readonly timeoutMs: number }): ChannelOptions {
   return { 'grpc.keepalive_time_ms': keepalive.timeMs, 'grpc.keepalive_timeout_ms': keepalive.timeoutMs };
 }

@@ -6,6 +6,7 @@ import {
   type ChannelOptions,
   connectivityState,
 } from '@grpc/grpc-js';
+import { deadlineIn } from '../../io/deadlines.ts';
 import { withoutIpServerName } from '../../io/tls/grpc-server-name.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { OwnerCache } from './owner-cache.ts';
@@ -92,8 +93,7 @@ export class OwnerChannels {
     if (held.isWatched) return;
     held.isWatched = true;
     const { channel } = held;
-    const limit = new Date();
-    limit.setMilliseconds(limit.getMilliseconds() + CONNECT_MS_MAX);
+    const limit = deadlineIn(CONNECT_MS_MAX);
     const look = (): void => {
       const state = this.#open.get(address) === held ? channel.getConnectivityState(true) : connectivityState.SHUTDOWN;
       if (state === connectivityState.READY) return settle(true);

@@ -24,8 +24,8 @@ import {
   type RouteAnswer,
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
+import { leftMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { leftMsUntil } from './deadlines.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
 import { isUnseen, pauseMs, REDIRECTS_AT_ONCE_MAX } from './retry-rules.ts';
@@ -183,7 +183,7 @@ export class ShardCall implements Call {
     // A timer with a longer delay would fire at once.
     if (leftMs > TIMER_MS_MAX) return;
     this.#why = 'its first message never arrived';
-    const timer = setTimeout(() => this.#refuseLate(), Math.max(0, leftMs));
+    const timer = setTimeout(() => this.#refuseLate(), leftMs);
     this.#endWait = () => clearTimeout(timer);
   }
 

@@ -14,8 +14,8 @@ import {
   type Metadata,
 } from '@grpc/grpc-js';
 import type { Random } from '../../base/random.ts';
+import { leftMsUntil } from '../../io/deadlines.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
-import { leftMsUntil } from './deadlines.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';
 import { PATIENCE_MS, queueFor } from './retry-rules.ts';

@@ -1,6 +1,7 @@
 /** A call to the leader at its endpoint for clients of etcd. Its package is loaded with the first one. */
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
+import { deadlineIn } from '../../io/deadlines.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
@@ -64,8 +65,7 @@ function ask(
   const metadata = new Metadata();
   // gRPC allows only printable ASCII here, HTTP allows more. No valid token has other characters.
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
-  const deadline = new Date();
-  deadline.setMilliseconds(deadline.getMilliseconds() + ANSWER_MS);
+  const deadline = deadlineIn(ANSWER_MS);
   return new Promise((resolve, reject) => {
     const answered = (error: ServiceError | null, response?: Buffer): void => {
       if (error === null) resolve(response ?? Buffer.alloc(0));

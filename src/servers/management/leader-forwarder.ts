@@ -3,6 +3,7 @@
  * channel to the leader is kept open until another node leads.
  */
 import { type Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import { deadlineIn, earlierDeadline } from '../../io/deadlines.ts';
 import { type Endpoint, formatEndpoint, grpcTarget, isLocalHost, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
@@ -21,7 +22,7 @@ import {
   LeaderUnreachableError,
   NodeUnreachableError,
 } from '../../api/management/errors.ts';
-import { CHANNEL_OPTIONS, deadlineIn, earlierDeadline } from '../../api/management/grpc-options.ts';
+import { CHANNEL_OPTIONS } from '../../api/management/grpc-options.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
 import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';

@@ -14,6 +14,7 @@ import {
   type ServerInterceptingCallInterface,
   status as Status,
 } from '@grpc/grpc-js';
+import { leftMsUntil } from '../../io/deadlines.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
@@ -451,7 +452,6 @@ function wellFormed(details: string): string {
 
 /** Remaining milliseconds. The deadline is a wall-clock time, and clocks of other machines may differ. */
 function leftUntil(deadline: Date | number): number | undefined {
-  const at = Number(deadline);
-  const now = new Date();
-  return Number.isFinite(at) ? at - now.getTime() : undefined;
+  const leftMs = leftMsUntil(deadline);
+  return Number.isFinite(leftMs) ? leftMs : undefined;
 }

@@ -3,7 +3,7 @@ import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
 import { answerOf } from '../../../../api/management/kv-replies.ts';
 import { requestOf } from '../../../../api/management/kv-requests.ts';
-import { leftMsUntil } from '../../../../api/management/grpc-options.ts';
+import { leftMsUntil } from '../../../../io/deadlines.ts';
 import { askKv } from '../../guarded-kv.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
