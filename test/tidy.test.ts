@@ -48,6 +48,7 @@ const PUBLIC = [
   'src/recipes.ts',
   'src/routing.ts',
   'src/testing.ts',
+  'src/base/timer-limit.ts',
   'src/model/',
   'src/config/',
   'src/servers/discovery/',

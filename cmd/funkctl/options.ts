@@ -1,5 +1,6 @@
 /** Options of all commands, and parsers for values of options. */
 import { InvalidArgumentError } from 'commander';
+import { TIMER_MS_MAX } from '../../src/base/timer-limit.ts';
 import type { ManagementRight } from '../../src/model/access.ts';
 import { parseDuration, SECOND_MS } from '../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
@@ -67,9 +68,6 @@ export function parseTimeout(text: string): number {
     throw new InvalidArgumentError('Expected a duration such as 500ms, 10s, 1h30m or 7d.');
   return ms;
 }
-
-/** The longest delay of a Node.js timer, a little under 25 days. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 
 export function parseRequestTimeout(text: string): number {
   const ms = parseTimeout(text);

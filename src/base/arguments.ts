@@ -3,6 +3,7 @@
  * types: a class lists the arguments of its methods in one table (`api/checked-methods.ts`), a function calls {@link checkCall}.
  */
 import { FunkError } from './errors.ts';
+import { TIMER_MS_MAX } from './timer-limit.ts';
 
 /** An argument that cannot be used. The message names it and says what it should be. The call had no effect. */
 export class InvalidArgumentError extends FunkError {
@@ -54,8 +55,8 @@ export const signal: Check = kind(
 export const milliseconds: Check = kind('milliseconds from 0', (value) => typeof value === 'number' && value >= 0);
 /** For timers and deadlines, which cannot be infinite. */
 export const finiteMilliseconds: Check = kind(
-  'milliseconds from 0 to 2147483647',
-  (value) => typeof value === 'number' && value >= 0 && value <= 0x7fff_ffff,
+  `milliseconds from 0 to ${TIMER_MS_MAX}`,
+  (value) => typeof value === 'number' && value >= 0 && value <= TIMER_MS_MAX,
 );
 export const anything: Check = () => undefined;
 

@@ -1,6 +1,7 @@
 /** How long a caller waits for its turn. */
 import { type ArgumentChecks, type Check, fields, milliseconds, optional, signal } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
+import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import type { KeyRange, KvEvent, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
@@ -16,9 +17,6 @@ export interface WaitOptions {
 
 export const WAIT_CHECKS: ArgumentChecks = { signal: optional(signal), timeoutMs: optional(milliseconds) };
 export const WAIT_OPTIONS: Check = optional(fields(WAIT_CHECKS));
-
-/** Longest time of a timer in Node.js: 25 days. Whoever waits for longer waits without limit. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 
 export class Waiting {
   readonly #context: Context;

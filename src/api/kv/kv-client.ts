@@ -3,6 +3,7 @@
  * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { abortable, withTimeLimit } from '../abortable.ts';
 import { checkArguments } from '../checked-methods.ts';
@@ -119,8 +120,6 @@ const TRY_MS = 5_000;
 /** For closing a session. One that stays open expires by itself. */
 const CLOSE_MS = 1_000;
 const TIMER_STEP_MS = 50;
-/** The longest timer that Node has. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 /** The part of an attempt's time in which the node may wait for a leader. The rest is for its answer to arrive. */
 const LEADER_WAIT_PART = 0.5;
 const FIRST_PAUSE_MS = 5;

@@ -24,6 +24,7 @@ import {
   type RouteAnswer,
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { leftMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
@@ -74,7 +75,6 @@ interface Message {
 const HELD_BYTES_MAX = 1024 * 1024;
 /** Longest wait for a channel to connect; a change of the cluster ends it earlier. */
 const CONNECT_MS = 3_000;
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class ShardCall implements Call {
   readonly #host: ShardCallHost;

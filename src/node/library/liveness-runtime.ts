@@ -4,14 +4,12 @@ import { isIPv6, type AddressInfo } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { randomBytes } from 'node:crypto';
 import { plainBytes } from '../../base/bytes.ts';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { LivenessConfig } from '../../core/liveness/config.ts';
 import { LIVENESS_SECRET_BYTES, Liveness } from '../../core/liveness/liveness.ts';
 import type { LivenessEffect, LivenessEvent, LivenessInput } from '../../core/liveness/messages.ts';
 import type { LivenessStats } from '../../model/node-stats.ts';
-
-/** Node refuses longer timers; a later wake-up is simply set again. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 
 export class LivenessRuntime {
   readonly #core: Liveness;

@@ -1,5 +1,6 @@
 /** Metrics of the process by prom-client: memory, handles, garbage collection, event-loop lag, and CPU time since the first scrape. */
 import { collectDefaultMetrics, type Registry } from 'prom-client';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { Families } from './families.ts';
 
 /** Left out: gauges with names of counters, which `promtool check metrics` and OpenMetrics parsers refuse. */
@@ -17,7 +18,7 @@ const SAMPLED: readonly string[] = ['min', 'max', 'mean', 'stddev', 'p50', 'p90'
   (which) => `nodejs_eventloop_lag_${which}_seconds`,
 );
 /** prom-client cannot disable that timer, so its interval is set to 24 days. */
-const NEVER_MS: number = 2 ** 31 - 1;
+const NEVER_MS: number = TIMER_MS_MAX;
 
 const CPU: readonly (readonly [string, string, (usage: NodeJS.CpuUsage) => number])[] = [
   ['process_cpu_user_seconds_total', 'Total user CPU time spent in seconds.', ({ user }) => user],

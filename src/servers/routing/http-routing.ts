@@ -3,6 +3,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { Duplex } from 'node:stream';
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
+import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { serveFetch } from './fetch-routing.ts';
 import { serveRequest } from './handler-routing.ts';
@@ -57,8 +58,6 @@ export interface HttpRoutingOptions {
 const ANSWER_TIMEOUT_MS = 60_000;
 /** Each takes a connection, and Linux has about 28,000 ephemeral ports for one destination. */
 const FORWARDED_MAX = 10_000;
-/** A timer with a longer delay fires at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Method, URL and headers of a request, independent of the kind of server. */
 export interface RequestHead {
