@@ -2,6 +2,7 @@
  * Follows the state of a cluster from outside by watching one of its nodes. When that node fails, or knows no leader, it changes to another. The last
  * known state stays until the new node has sent all of its own, so subscribers see no gap.
  */
+import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
@@ -94,7 +95,7 @@ export class ClusterWatch implements ClusterSource {
   }
 
   async #run(): Promise<void> {
-    let backoffMs = ROUND_BACKOFF_MS_MIN;
+    let retries = 0;
     let last: string | undefined;
     while (!this.#isClosed) {
       let hasSynced = false;
@@ -105,14 +106,14 @@ export class ClusterWatch implements ClusterSource {
         if (hasSynced || this.#isClosed) break;
       }
       if (hasSynced) {
-        backoffMs = ROUND_BACKOFF_MS_MIN;
+        retries = 0;
         continue;
       }
       if (this.#isClosed) return;
       this.#forgetLeader();
       if (this.refusal !== undefined) this.#listeners.call();
-      await this.#pause(backoffMs * (0.5 + this.#options.random.next()));
-      backoffMs = Math.min(2 * backoffMs, ROUND_BACKOFF_MS_MAX);
+      const delayMs = backoffMs(retries++, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX);
+      await this.#pause(delayMs * (0.5 + this.#options.random.next()));
     }
   }
 

@@ -1,4 +1,5 @@
 /** Calls the hooks of the application when shards are released and acquired, and reports the results to the node. */
+import { backoffMs } from '../base/backoff.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
@@ -109,11 +110,11 @@ export class ShardHookCalls {
     this.#acquisitions.add(acquisition);
     // Calls for one shard are made in order: release hooks that still run for these shards come first.
     const before = [...this.#releases].filter((release) => event.shards.some((shard) => release.shards.has(shard)));
-    if (before.length === 0) this.#callAcquire(acquisition, RETRY_MS);
-    else void Promise.all(before.map(({ settled }) => settled)).then(() => this.#callAcquire(acquisition, RETRY_MS));
+    if (before.length === 0) this.#callAcquire(acquisition, 0);
+    else void Promise.all(before.map(({ settled }) => settled)).then(() => this.#callAcquire(acquisition, 0));
   }
 
-  #callAcquire(acquisition: Acquisition, retryMs: number): void {
+  #callAcquire(acquisition: Acquisition, retries: number): void {
     const { onAcquire } = this.#hooks;
     if (onAcquire === undefined || !this.#acquisitions.has(acquisition)) return;
     const { epoch, isResumed, controller } = acquisition;
@@ -126,9 +127,9 @@ export class ShardHookCalls {
       (error: unknown) => {
         if (!this.#acquisitions.has(acquisition)) return;
         this.#logger.log('error', 'acquire', { text: String(error), epoch, shards: acquisition.shards.size });
-        const retry = timersOf(this.#node).after(retryMs, () => {
+        const retry = timersOf(this.#node).after(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), () => {
           this.#retries.delete(retry);
-          this.#callAcquire(acquisition, Math.min(2 * retryMs, RETRY_MS_MAX));
+          this.#callAcquire(acquisition, retries + 1);
         });
         this.#retries.add(retry);
       },

@@ -4,6 +4,7 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { randomInt } from 'node:crypto';
 import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { entryOf } from '../api/kv/kv-entries.ts';
+import { backoffMs } from '../base/backoff.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
@@ -86,7 +87,7 @@ export async function transaction<T>(
   run: (tx: Transaction) => Promise<T> | T,
   { signal, holding }: TransactionOptions = {},
 ): Promise<T> {
-  for (let pauseMs = AFTER_RACE_MS; ; pauseMs = Math.min(2 * pauseMs, AFTER_RACE_MS_MAX)) {
+  for (let retries = 0; ; retries++) {
     signal?.throwIfAborted();
     if (holding?.held() === false) throw lossOf(holding);
     const tx = new OpenTransaction(context);
@@ -98,6 +99,6 @@ export async function transaction<T>(
     }
     if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
       throw lossOf(holding);
-    await pause(context, randomInt(pauseMs), signal);
+    await pause(context, randomInt(backoffMs(retries, AFTER_RACE_MS, AFTER_RACE_MS_MAX)), signal);
   }
 }

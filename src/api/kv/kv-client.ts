@@ -3,6 +3,7 @@
  * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { abortable, withTimeLimit } from '../abortable.ts';
@@ -267,7 +268,7 @@ export class KvClient implements AsyncDisposable {
   async #mutateIn(ticket: Ticket, mutation: KvMutation, deadline: Deadline): Promise<KvDone> {
     // Whether an earlier attempt may have taken effect.
     let isUncertain = false;
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+    for (let retries = 0; ; retries++) {
       const tried = await this.#tryIn(ticket, mutation, deadline);
       if (tried.kind === 'done') return tried.done;
       const { error } = tried;
@@ -282,7 +283,7 @@ export class KvClient implements AsyncDisposable {
           cause: error,
         });
       if (tried.kind === 'uncertain') isUncertain = true;
-      await this.#pause(pauseMs, deadline, isUncertain, error);
+      await this.#pause(retries, deadline, isUncertain, error);
     }
   }
 
@@ -312,7 +313,7 @@ export class KvClient implements AsyncDisposable {
   async #read(request: KvRequest, options: KvCallOptions): Promise<KvDone> {
     const deadline = new Deadline(options, this.#timers());
     let refusal: unknown;
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+    for (let retries = 0; ; retries++) {
       try {
         return await this.#try(request, deadline);
       } catch (error) {
@@ -320,7 +321,7 @@ export class KvClient implements AsyncDisposable {
         if (CERTAINLY_NOT.has(code)) refusal = error;
         else if (!UNCERTAIN.has(code)) throw error;
         // A refusal with a reason says more than a timeout of the last attempt.
-        await this.#pause(pauseMs, deadline, false, refusal ?? error);
+        await this.#pause(retries, deadline, false, refusal ?? error);
       }
     }
   }
@@ -331,9 +332,9 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Throws `cause` when there is no time for another attempt. */
-  async #pause(ms: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
+  async #pause(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
     deadline.signal?.throwIfAborted();
-    const pauseMs = ms * (0.5 + this.#random.next());
+    const pauseMs = backoffMs(retries, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + this.#random.next());
     if (deadline.leftMs <= pauseMs) {
       if (isUncertain) throw new OutcomeUnknownError(`timed out; ${UNKNOWN}`, { cause });
       throw cause;

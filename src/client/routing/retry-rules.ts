@@ -1,4 +1,5 @@
 /** When a request is sent again: if certainly no application has seen it, or if its sender declares it idempotent. */
+import { backoffMs } from '../../base/backoff.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
@@ -31,8 +32,7 @@ export function isUnseen(reason: RouteReason | undefined): reason is RouteReason
 
 /** The pause after `failures` failed attempts. A change of the cluster ends it early. */
 export function pauseMs(failures: number, chance: number): number {
-  const longest = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(failures, 10));
-  return longest * (0.5 + chance / 2);
+  return backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX) * (0.5 + chance / 2);
 }
 
 export function queueFor(options: { readonly source: ClusterSource; readonly queuedMax?: number }): RequestQueue {

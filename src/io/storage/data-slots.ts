@@ -6,6 +6,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { backoffMs } from '../../base/backoff.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
 import { isBorrowed } from './borrowed-directory.ts';
@@ -62,7 +63,7 @@ export async function chooseSlot(base: string, clusterName: string, nodeId?: Nod
 export async function takeTurn(folder: string): Promise<DirectoryLock> {
   const path = join(folder, CHOOSING_LOCK);
   let [holder, heldSince] = ['', performance.now()];
-  for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+  for (let retries = 0; ; retries++) {
     const lock = await DirectoryLock.take(path);
     if (lock !== undefined) return lock;
     const current = lockHolder(path);
@@ -72,7 +73,7 @@ export async function takeTurn(folder: string): Promise<DirectoryLock> {
         folder,
         `another node has been selecting a directory for ${CHOOSING_SECONDS_MAX} s`,
       );
-    await delay(retryMs);
+    await delay(backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX));
   }
 }
 

@@ -2,6 +2,7 @@
  * Does what this node has to do when the certificate authority of the cluster is exchanged, and closes its ports to removed nodes: the store says which
  * authorities count, and which nodes were removed.
  */
+import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { readAuth } from '../../api/access/auth-store.ts';
@@ -54,7 +55,7 @@ export class AuthorityFollower implements Disposable {
   #seen: Pick<AuthView, 'exchange' | 'shutOut'>;
   #isWorking = false;
   #isAskedAgain = false;
-  #retryMs = RETRY_MIN_MS;
+  #retries = 0;
   #timer: NodeJS.Timeout | undefined;
   #mark: string | undefined;
   #logged = '';
@@ -105,16 +106,14 @@ export class AuthorityFollower implements Disposable {
     const startedAt = now();
     this.#follow().then(
       () => {
-        this.#retryMs = RETRY_MIN_MS;
+        this.#retries = 0;
         done(this.#parts.config().kind === 'non-member' ? ASK_EVERY_MS : undefined);
       },
       async (error: unknown) => {
         this.#report(error);
         // At a start, too, there is no leader for a while.
-        if (now() - startedAt >= LONG_MS || this.#retryMs > RETRY_MIN_MS)
-          await this.#lookForCause().catch(() => undefined);
-        done(this.#retryMs);
-        this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
+        if (now() - startedAt >= LONG_MS || this.#retries > 0) await this.#lookForCause().catch(() => undefined);
+        done(backoffMs(this.#retries++, RETRY_MIN_MS, RETRY_MAX_MS));
       },
     );
   }

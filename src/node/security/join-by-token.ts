@@ -1,5 +1,6 @@
 /** Finds a node of the cluster that a token is for, by `--join` or mDNS, and asks it for a certificate, again and again until one answers. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../base/backoff.ts';
 import { CallRefusedError } from '../../client/client-errors.ts';
 import {
   certificateByToken,
@@ -37,7 +38,7 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
   const { config, logger, signal } = wanted;
   let logged = '';
   let isThorough = false;
-  for (let waitMs = RETRY_MIN_MS; ; waitMs = Math.min(waitMs * 2, RETRY_MAX_MS)) {
+  for (let retries = 0; ; retries++) {
     const { endpoints, failures } = await addressesOf(config, isThorough, signal);
     const outcome = await askAll([...endpoints, ...wanted.peers], wanted);
     if ('issued' in outcome) return outcome.issued;
@@ -53,6 +54,7 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
     if (reason !== logged) logger.log('warn', 'security', { text });
     logged = reason;
     isThorough = true;
+    const waitMs = backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS);
     await sleep(waitMs, undefined, { signal }).catch(() => signal.throwIfAborted());
   }
 }

@@ -1,4 +1,5 @@
 /** Resolves the names of `--join` and reports the addresses to the node: at its start, and again whenever it has lost its cluster. */
+import { backoffMs } from '../../base/backoff.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -21,7 +22,8 @@ export class JoinSeeker {
   #timer: NodeJS.Timeout | undefined;
   #isResolving = false;
   /** The delay of the timer. */
-  #retryMs = 0;
+  /** How many retries have been scheduled since the start or the last loss. */
+  #retries = 0;
   #unsubscribe: (() => void) | undefined;
   #isStopped = false;
 
@@ -51,13 +53,14 @@ export class JoinSeeker {
 
   /** The delay lets an ordinary election end, and gathers the events of many members. */
   #onLoss(): void {
-    const isDueSoon = this.#timer !== undefined && this.#retryMs === RETRY_MIN_MS;
-    if (!isDueSoon && !this.#isResolving) this.#schedule(RETRY_MIN_MS);
+    const isDueSoon = this.#timer !== undefined && this.#retries === 1;
+    if (!isDueSoon && !this.#isResolving) this.#schedule(0);
   }
 
-  #schedule(retryMs: number): void {
+  #schedule(retries: number): void {
     clearTimeout(this.#timer);
-    this.#retryMs = retryMs;
+    this.#retries = retries + 1;
+    const retryMs = backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS);
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
       if (this.#isLost() || this.#logged !== '') void this.#seek();
@@ -72,7 +75,7 @@ export class JoinSeeker {
     if (failures.join() !== this.#logged) for (const text of failures) this.#logger.log('warn', 'join', { text });
     this.#logged = failures.join();
     this.#handle.discovered({ gossip: endpoints, searched: false, named });
-    this.#schedule(Math.min(Math.max(this.#retryMs * 2, RETRY_MIN_MS), RETRY_MAX_MS));
+    this.#schedule(this.#retries);
   }
 
   /** Other members alone prove nothing: non-voters that have lost their servers still see each other. */

@@ -4,6 +4,7 @@
  * endpoints that are no longer published.
  */
 import type { ClientHttp2Session } from 'node:http2';
+import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { GRACE_MS, REDIAL_MS } from './owner-connections.ts';
 import { OwnerSession } from './owner-session.ts';
@@ -29,7 +30,7 @@ export class OwnerSessions implements Disposable {
   readonly #pools: Map<string, OwnerSession[]> = new Map();
   /** The address of each connection, including those that are closing. */
   readonly #all: Map<OwnerSession, string> = new Map();
-  readonly #failures: Map<string, { readonly retryAt: number; readonly delayMs: number }> = new Map();
+  readonly #failures: Map<string, { readonly retryAt: number; readonly count: number }> = new Map();
   readonly #unsubscribe: () => void;
   #isClosed = false;
 
@@ -104,9 +105,9 @@ export class OwnerSessions implements Disposable {
     this.#router.counts.onConnections(-1);
     this.#retire(address, link);
     if (link.isReady || this.#isClosed) return;
-    const before = this.#failures.get(address)?.delayMs;
-    const delayMs = before === undefined ? REDIAL_MS : Math.min(2 * before, REDIAL_MS_MAX);
-    this.#failures.set(address, { retryAt: this.#router.now() + delayMs, delayMs });
+    const count = this.#failures.get(address)?.count ?? 0;
+    const delayMs = backoffMs(count, REDIAL_MS, REDIAL_MS_MAX);
+    this.#failures.set(address, { retryAt: this.#router.now() + delayMs, count: count + 1 });
   }
 
   #retire(address: string, link: OwnerSession): void {

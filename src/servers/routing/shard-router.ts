@@ -4,6 +4,7 @@
  */
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import { ShardKeyError } from '../../model/shard-functions.ts';
@@ -346,7 +347,7 @@ export function repeated(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
 
 /** The pause before a request is sent again, unless something changes earlier: 10 ms, doubled each time, at most 500 ms. */
 export function repeatPauseMs(repeats: number): number {
-  return Math.min(10 * 2 ** repeats, 500);
+  return backoffMs(repeats, 10, 500);
 }
 
 function stopping(): RouteError {
