@@ -2,8 +2,9 @@
  * Keeps the history of a node in two files: when the newer one is full, it takes the place of the older one. So between half the limit and all of it is
  * there. Without a folder the newest records stay in memory.
  */
-import { appendFile, readFile, rename, stat } from 'node:fs/promises';
+import { appendFile, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { renameAsync } from '../../io/platform/files.ts';
 import type { HistoryKind, HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
 
@@ -113,7 +114,7 @@ export class HistoryFile implements History {
       if (this.#bytes > 0) start = '\n';
     }
     if (this.#bytes > 0 && this.#bytes + text.length > fileBytesMax) {
-      await rename(path, oldFile(folder));
+      await renameAsync(path, oldFile(folder));
       this.#bytes = 0;
       start = '';
     }

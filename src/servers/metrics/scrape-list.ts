@@ -2,8 +2,9 @@
  * Saves the other nodes for Prometheus in the data directory. After a restart, a node that has died meanwhile is still listed, so that alerts on it
  * continue.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { writeDurably } from '../../io/storage/durable-files.ts';
 import { isGone, type ScrapeTarget, scrapeTargets } from './service-discovery.ts';
 
 const SAVE_EVERY_MS = 5_000;
@@ -85,10 +86,8 @@ export class ScrapeList {
     );
     if (facts === this.#saved) return;
     this.#saved = facts;
-    const draft = `${path}.tmp`;
     this.#saving = this.#saving
-      .then(() => writeFile(draft, text, { mode: 0o600 }))
-      .then(() => rename(draft, path))
+      .then(() => writeDurably(path, text))
       // A full disk is reported elsewhere.
       .catch(() => undefined);
   }
