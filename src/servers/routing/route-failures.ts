@@ -1,6 +1,7 @@
 /** Errors that a router caught while it handled one request. Only that request fails; the error goes to `onError`, or becomes a process warning. */
 import { ContainedFailures, type ReportFailure } from '../../model/contained-failures.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { printable } from '../../model/text/printed-text.ts';
 import type { RouteCounts } from './route-counts.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 
@@ -49,6 +50,7 @@ function warningReporter(service: string): ReportFailure {
     log: (_level, _event, { text, stack, suppressed }) => {
       const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
       const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
+      // An error message may quote the request, which must not forge lines or control the terminal.
       process.emitWarning(`router of ${service}: ${printable(String(text))}${more}`, {
         type: 'FunknodeWarning',
         ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),
@@ -57,9 +59,4 @@ function warningReporter(service: string): ReportFailure {
     child: () => warnings,
   };
   return new ContainedFailures(warnings, () => performance.now()).reporter('other');
-}
-
-/** An error message may quote the request, which must not forge lines or control the terminal. */
-function printable(text: string): string {
-  return text.replaceAll(/\p{Cc}/gu, (sign) => `\\x${sign.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }
