@@ -8,6 +8,7 @@ import { ShardMoves } from '../../src/model/shard-moves.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
 import type { HealthProblem } from '../../src/model/health-problem.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
+import { formatList } from '../../src/model/text/lists.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { detailOf } from './details.ts';
 import type { Log } from './logging.ts';
@@ -367,8 +368,7 @@ export function sharesOf(map: ShardMap): string {
     counts[owner] = (counts[owner] ?? 0) + 1;
   }
   const shares = map.owners.map(({ node }, index) => `${node} ${counts[index]}`);
-  const more = shares.length > OWNERS_SHOWN ? [`${shares.length - OWNERS_SHOWN} more`] : [];
-  return `${[...shares.slice(0, OWNERS_SHOWN), ...more].join(', ') || 'no owners'} of ${map.shardCount} shards`;
+  return `${formatList(shares, OWNERS_SHOWN) || 'no owners'} of ${map.shardCount} shards`;
 }
 
 function info(text: string): Line {

@@ -7,6 +7,7 @@ import type { NodeEvent } from './node-event.ts';
 import type { NodeView } from './node-view.ts';
 import { type Owner, type ShardMap, sharedShards } from './shard-map.ts';
 import { TAG_APPLICATION, TAG_DRAINED } from './tags.ts';
+import { formatList } from './text/lists.ts';
 
 /** Gossip normally confirms a failure well within this time. */
 export const CAUSE_WAIT_MS = 15_000;
@@ -251,7 +252,9 @@ function describeMove({ at, version, moved, shardCount, causes, ...move }: Waiti
     const cause = move.resizeText === undefined ? other : 'resized';
     return { at, version, moved, cause, what: 'balance', node: undefined, text };
   }
-  const reasons = groups.map(({ cause, nodes }) => `${namesOf(nodes)} ${NODE_CAUSES[cause][nodes.length > 1 ? 2 : 1]}`);
+  const reasons = groups.map(
+    ({ cause, nodes }) => `${formatList(nodes, NAMED_MAX)} ${NODE_CAUSES[cause][nodes.length > 1 ? 2 : 1]}`,
+  );
   const { cause, nodes } = first;
   return { at, version, moved, cause, what: NODE_CAUSES[cause][0], node: nodes[0], text: describe(reasons.join('; ')) };
 }
@@ -260,11 +263,6 @@ function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap):
   if (nextShardCount === before.nextShardCount) return undefined;
   if (nextShardCount !== undefined) return `the number of shards is changing from ${shardCount} to ${nextShardCount}`;
   return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
-}
-
-function namesOf(nodes: readonly string[]): string {
-  const more = nodes.length > NAMED_MAX ? ` and ${nodes.length - NAMED_MAX} more` : '';
-  return nodes.slice(0, NAMED_MAX).join(', ') + more;
 }
 
 /** Counts the shards that went to another node, and collects the nodes that they came from. */

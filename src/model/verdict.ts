@@ -2,6 +2,7 @@
 import type { MemberStatus } from './member.ts';
 import { TAG_APPLICATION, TAG_DRAINED, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
 import { formatDuration } from './text/durations.ts';
+import { formatList } from './text/lists.ts';
 import { shellOperand } from './text/printed-text.ts';
 
 /** `fault`: something is not served. `warning`: it soon may not be. `notice`: worth knowing, nothing to do. */
@@ -311,8 +312,7 @@ export function noToleranceText(voters: number): string {
 }
 
 export function list(names: readonly string[]): string {
-  const more = names.length - NAMES_MAX;
-  return more > 0 ? `${names.slice(0, NAMES_MAX).join(', ')} and ${more} more` : names.join(', ');
+  return formatList(names, NAMES_MAX);
 }
 
 function are(names: readonly string[]): string {

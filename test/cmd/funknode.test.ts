@@ -227,7 +227,7 @@ describe('what a node tells', () => {
 
   it('stays short for a large cluster, and loud for a foreign one', () => {
     const many = Array.from({ length: 50 }, (_, i) => `n${i}`);
-    assert.match(sharesOf(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2, 42 more of 100 shards$/);
+    assert.match(sharesOf(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more of 100 shards$/);
     const conflict = lineOf({ kind: 'clusterConflict', ours: 'a', theirs: 'b', node: 'n9' } as unknown as NodeEvent);
     assert.equal(conflict?.level, 'error');
     assert.equal(lineOf({ kind: 'stopped', reason: 'disk', exitCode: 74 })?.level, 'error');
