@@ -43,7 +43,12 @@ export async function toldEvents(
   return asked
     .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX))
     .map(({ at, kind, what = '', node = '', text, by = '', moved = 0 }) => ({
-      ...{ atMs: at, kind, what, nodeId: node, text, moved },
+      atMs: at,
+      kind,
+      what,
+      nodeId: node,
+      text,
+      moved,
       by: seesCallers ? by : '',
     }));
 }

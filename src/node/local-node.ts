@@ -212,8 +212,14 @@ export class LocalNode implements NodeRunner {
     const listening = new NodeEndpoints(sockets);
     this.#endpoints = listening;
     const cluster = await createCore(config, {
-      ...{ storage, dataDir: this.dataDir, gossip: listening.gossip(config), gossipKeys: secured?.gossipKeys },
-      ...{ remembersPeers: remembered.length > 0, hooks: this.#hooks, clock, random },
+      storage,
+      dataDir: this.dataDir,
+      gossip: listening.gossip(config),
+      gossipKeys: secured?.gossipKeys,
+      remembersPeers: remembered.length > 0,
+      hooks: this.#hooks,
+      clock,
+      random,
     });
     const { handle, loop } = this.#run(cluster, clock, sockets);
     const management = config.doors.has('management') ? await this.#serveManagement(handle) : undefined;
@@ -426,7 +432,10 @@ export class LocalNode implements NodeRunner {
 
   async #discover(random: SystemRandom, nodeId: NodeId, endpoints: ReadonlyMap<string, Endpoint>): Promise<void> {
     const discovery = createNodeDiscovery({
-      ...{ handle: present(this.#handle, 'a running node has a handle'), nodeId, random, dataDir: this.dataDir },
+      handle: present(this.#handle, 'a running node has a handle'),
+      nodeId,
+      random,
+      dataDir: this.dataDir,
       logger: this.#logger('discovery'),
       reportFailure: this.#failures.reporter('discovery'),
       config: () => this.#config,

@@ -55,14 +55,30 @@ export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
   // A checkout that was compiled without the page has none.
   const console = (await files.isBuilt())
     ? new Console({
-        ...{ handle, files, version, wall, access, identity, ask, history, dataDir, ownNames: config.consoleName },
+        handle,
+        files,
+        version,
+        wall,
+        access,
+        identity,
+        ask,
+        history,
+        dataDir,
+        ownNames: config.consoleName,
         reportFailure: parts.failures.reporter('console'),
         storeFor: (caller) => new GuardedStore(store, access ?? OPEN_ACCESS, caller),
       })
     : undefined;
   const http: HttpServer = await bindAny('http-endpoint', config.endpoints.http, (endpoint) =>
     createHttpServer({
-      ...{ handle, access, endpoint, metrics, scrapeMemory, logger, identity, console },
+      handle,
+      access,
+      endpoint,
+      metrics,
+      scrapeMemory,
+      logger,
+      identity,
+      console,
       reportFailure: parts.failures.reporter('http'),
       admit: parts.connections.gate('http'),
       leaselessMs: config.healthzLease,

@@ -49,7 +49,8 @@ export async function reloadNode(
     } catch (error) {
       refused.push(`tag: ${errorMessage(error)}`);
       const { tags: kept, shardWeight, leaderPriority } = given;
-      taken = { ...taken, ...{ tag: kept }, tags: kept, shardWeight, leaderPriority };
+      const restored = { tag: kept, tags: kept, shardWeight, leaderPriority };
+      taken = { ...taken, ...restored };
     }
   if (live.includes('eventHandler')) parts.onHandlers(taken);
   for (const key of live) if (key === 'logLevel' || key === 'eventHandler') changed.push(optionText(key, next));

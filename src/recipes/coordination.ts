@@ -104,7 +104,9 @@ export class Coordination implements AsyncDisposable {
         leaders: { name: text, options: FOLLOW_OPTIONS },
         singleton: { name: text, service: callback, options: onError },
         schedule: {
-          ...{ name: text, times, job: callback },
+          name: text,
+          times,
+          job: callback,
           options: optional(fields({ ...RETRY_CHECKS, catchUp: optional(yesOrNo), timezone: optional(text) })),
         },
         track: { service: text, options: FOLLOW_OPTIONS },

@@ -137,7 +137,10 @@ export class Queue implements AsyncIterable<QueueItem> {
       const isListed = [unchanged(keyText, kv.modRevision)];
       const removal = [deleting(keyText), deleting(`${keys.errors}${id}`)];
       return {
-        ...{ id, value, text, ...parseLog(logById.get(id)) },
+        id,
+        value,
+        text,
+        ...parseLog(logById.get(id)),
         retry: async () =>
           void (await this.#context.write(isListed, [...removal, putting(`${keys.items}${id}`, value)])),
         remove: async () => void (await this.#context.write(isListed, removal)),

@@ -101,7 +101,10 @@ export class ScheduleKeys {
     const missedAfter = isLatest && record.state !== 'done' ? record.missedAfter : before;
     const isRepeated = history.some(([from, to]) => from <= at && at <= to);
     return this.#claim(state, {
-      ...{ at, attempt: 1, failures: 0, history: addToHistory(history, at, joinsFrom) },
+      at,
+      attempt: 1,
+      failures: 0,
+      history: addToHistory(history, at, joinsFrom),
       missedAfter: isRepeated ? at - 1 : missedAfter,
     });
   }

@@ -57,8 +57,12 @@ const CLIENT_PORT = 2379;
 
 const address: Check = fields({
   endpoints: listOf(text),
-  ...{ caFile: optional(text), certFile: optional(text), keyFile: optional(text) },
-  ...{ user: optional(text), password: optional(text), credentials: optional(CREDENTIALS) },
+  caFile: optional(text),
+  certFile: optional(text),
+  keyFile: optional(text),
+  user: optional(text),
+  password: optional(text),
+  credentials: optional(CREDENTIALS),
 });
 const isNode = (value: unknown): value is NodeWithClients => isObject(value) && typeof value['view'] === 'function';
 

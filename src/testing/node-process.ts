@@ -26,8 +26,16 @@ import type { ProcessClock } from './process-clock.ts';
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
 
 const NO_PEER_STATS: PeerStats = {
-  ...{ links: 0, messagesSent: 0, messagesReceived: 0, messagesDropped: 0, bytesSent: 0, bytesReceived: 0 },
-  ...{ reconnects: 0, connectionsAccepted: 0, connectionsRefused: 0, connectionsMalformed: 0 },
+  links: 0,
+  messagesSent: 0,
+  messagesReceived: 0,
+  messagesDropped: 0,
+  bytesSent: 0,
+  bytesReceived: 0,
+  reconnects: 0,
+  connectionsAccepted: 0,
+  connectionsRefused: 0,
+  connectionsMalformed: 0,
 };
 
 export interface ProcessEnvironment {

@@ -245,8 +245,14 @@ export class TestCluster implements AsyncDisposable {
     start: Pick<ProcessEnvironment, 'seeds' | 'founders'> & { readonly data?: NodeData },
   ): TestNode {
     const environment = {
-      ...{ id: config.nodeId as NodeId, host: hostAt(index), data: new NodeData(this.#random), network: this.#network },
-      ...{ clusterClock: this.#clock, clock: new ProcessClock(this.#clock), random: this.#random, ...start },
+      id: config.nodeId as NodeId,
+      host: hostAt(index),
+      data: new NodeData(this.#random),
+      network: this.#network,
+      clusterClock: this.#clock,
+      clock: new ProcessClock(this.#clock),
+      random: this.#random,
+      ...start,
     };
     return new TestNode(config, environment, this.#schedules);
   }

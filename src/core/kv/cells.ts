@@ -105,7 +105,12 @@ export class Cells {
       bytes: new Uint8Array(buffer),
       words: new Uint32Array(buffer),
       numbers: new Float64Array(buffer),
-      ...{ number, cellBytes, capacity, used: 0, fresh: 0, freed: NO_CELL },
+      number,
+      cellBytes,
+      capacity,
+      used: 0,
+      fresh: 0,
+      freed: NO_CELL,
     };
     this.#pages[number] = page;
     sizeClass.bytes += buffer.byteLength;

@@ -141,7 +141,10 @@ export class LockQueue {
       compares: [{ key, target: 'createRevision', relation: 'equal', operand: createRevision }],
       success: [
         {
-          ...{ kind: 'range', ...queryOf(this.range), order: 'descend', target: 'createRevision' },
+          kind: 'range',
+          ...queryOf(this.range),
+          order: 'descend',
+          target: 'createRevision',
           maxCreateRevision: createRevision - 1,
         },
       ],

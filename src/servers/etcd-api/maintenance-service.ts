@@ -33,9 +33,12 @@ export function maintenanceService(context: ServiceContext): Service {
       return {
         header: header.at(store.revision),
         version: ETCD_VERSION,
-        ...{ dbSize: size, dbSizeInUse: size },
+        dbSize: size,
+        dbSizeInUse: size,
         leader: leader === undefined ? '0' : etcdIdOf(leader),
-        ...{ raftIndex: commitIndex, raftTerm: term, raftAppliedIndex: appliedIndex },
+        raftIndex: commitIndex,
+        raftTerm: term,
+        raftAppliedIndex: appliedIndex,
         errors: leader === undefined ? ['etcdserver: no leader', ...errors] : errors,
         isLearner: configuration.learners.some((member) => nodeIdOf(member) === id),
       };

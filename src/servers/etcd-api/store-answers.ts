@@ -44,8 +44,11 @@ export const FRESH_READ: StoreRequest = {
   kind: 'store',
   operation: {
     kind: 'range',
-    ...{ key: Uint8Array.of(0), rangeEnd: EMPTY_BYTES },
-    ...{ limit: 1, keysOnly: true, countOnly: true },
+    key: Uint8Array.of(0),
+    rangeEnd: EMPTY_BYTES,
+    limit: 1,
+    keysOnly: true,
+    countOnly: true,
   },
   consistency: 'linearizable',
 };

@@ -253,7 +253,12 @@ function begin(router: ShardRouter, away: Away, asked: OwnerRequest): ClientRequ
   const { host, port } = away.endpoint;
   const { method, path, headers, agent } = asked;
   const options = {
-    ...{ host, port, method, path, headers, agent },
+    host,
+    port,
+    method,
+    path,
+    headers,
+    agent,
     setHost: headers['host'] === undefined,
     maxHeaderSize: RESPONSE_HEADER_BYTES_MAX,
   };

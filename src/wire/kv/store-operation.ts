@@ -94,7 +94,10 @@ export function readStoreQuery(reader: ByteReader): StoreQuery {
   if (order >= ORDERS.length || target === undefined) throw new DecodeError('the order of a range is unknown');
   return {
     ...range,
-    ...{ keysOnly: (flags & 1) !== 0, countOnly: (flags & 2) !== 0, order: ORDERS[order], target },
+    keysOnly: (flags & 1) !== 0,
+    countOnly: (flags & 2) !== 0,
+    order: ORDERS[order],
+    target,
     revision: reader.varint(),
     minModRevision: reader.varint(),
     maxModRevision: reader.varint(),
