@@ -58,4 +58,6 @@ export interface Refusal {
   readonly kind: 'unknown' | 'forbidden' | 'unready';
   /** Names the caller and what is missing. */
   readonly reason: string;
+  /** The caller presented a credential, but this node has not loaded any users to check it against. */
+  readonly isUnverifiable?: true;
 }

@@ -3,7 +3,7 @@ import type { CreatedToken, ManagementClient, NodeStatus, CreateTokenOptions } f
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
-import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
+import { TAG_EP_HTTP, TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
 import { DEFAULT_CLUSTER_NAME, withNode } from '../connection.ts';
 import { formatDuration, formatExactDuration } from '../../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
@@ -102,6 +102,9 @@ function print({ created, status }: MadeToken, options: GlobalOptions): void {
   const join = joinOptions(endpoints?.[TAG_EP_SERF], created.token, clusterName);
   const use = created.user === '' ? `${programCommand('funknode')} ${join.text}` : login;
   printNotice(`The token is valid for ${formatValidity(created.endsInMs)}${uses}. To use it: ${printable(use)}`);
+  const http = endpoints?.[TAG_EP_HTTP];
+  if (created.user !== '' && !created.isForOneUse && http !== undefined)
+    printNotice(`To open the console, browse to https://${printable(http)} and enter the token as the password.`);
   if (created.user === '' && join.onlyHere !== undefined) printNotice(`${join.onlyHere}`);
 }
 

@@ -1,6 +1,7 @@
 /** Finds out whose a certificate, token or password is. */
+import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
 import type { Caller } from '../../model/access.ts';
-import { type AuthUser, type AuthView, isOfUser } from '../../model/auth.ts';
+import { type AccessToken, type AuthUser, type AuthView, isOfUser } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
 import { isRightSecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
@@ -105,7 +106,11 @@ export class Credentials {
 
   #ofToken(token: string, view: AuthView): Credential | undefined {
     // A password takes time: see `checkPassword`.
-    if (/^basic /i.test(token)) return this.#ofLogin(token, view);
+    if (/^basic /i.test(token)) {
+      const sent = accessTokenIn(token);
+      // A stored password can look like a token, so the password check still applies.
+      return (sent === undefined ? undefined : this.#ofToken(sent, view)) ?? this.#ofLogin(token, view);
+    }
     const known = this.#known.get(token) ?? this.#read(token, view);
     return known?.endsAt !== undefined && known.endsAt <= this.#wall() ? undefined : known;
   }
@@ -126,17 +131,28 @@ export class Credentials {
   }
 }
 
-/** One of `funkctl token create`. */
-function isAccessToken(text: string): boolean {
-  return /^fnk1-/i.test(text);
+/** Returns the stored token that has the ID and the secret of `text`. It may have expired. */
+function findStoredToken(text: string, view: AuthView): AccessToken | undefined {
+  const parts = parseToken(text);
+  if (typeof parts === 'string') return undefined;
+  const stored = view.tokens.find(({ id }) => id === parts.id);
+  return stored !== undefined && isRightSecret(parts.secret, stored.secretHash) ? stored : undefined;
+}
+
+/** Explains why a genuine token cannot authenticate requests. Returns undefined for any other credential. */
+export function explainUnusableToken(authorization: string, view: AuthView): string | undefined {
+  const stored = findStoredToken(accessTokenIn(authorization) ?? '', view);
+  if (stored?.use.kind === 'join')
+    return 'this token is for joining nodes: create a user token with "funkctl token create NAME"';
+  if (stored?.isForOneUse === true)
+    return 'a single-use token works only with "funkctl login": ask for a token created without --once';
+  return undefined;
 }
 
 function readToken(text: string, view: AuthView): Credential | undefined {
   if (isAccessToken(text)) {
-    const parts = parseToken(text);
-    const kept = typeof parts === 'string' ? undefined : view.tokens.find(({ id }) => id === parts.id);
-    if (typeof parts === 'string' || kept === undefined || !isRightSecret(parts.secret, kept.secretHash))
-      return undefined;
+    const kept = findStoredToken(text, view);
+    if (kept === undefined) return undefined;
     // One for a single use is exchanged for a certificate.
     return kept.use.kind === 'login' && !kept.isForOneUse
       ? asUser(view, kept.use.user, 'token', kept.endsAt)
@@ -160,13 +176,4 @@ function asUser(
 /** The store has never had users, or the node does not know yet. */
 export function isBlank({ revision }: AuthView): boolean {
   return revision === 1;
-}
-
-/** Of HTTP's `Basic`. */
-function basicLogin(token: string): { readonly name: string; readonly password: string } | undefined {
-  const [, encoded] = /^basic ([\w+/=-]+)$/i.exec(token) ?? [];
-  if (encoded === undefined) return undefined;
-  const text = Buffer.from(encoded, 'base64').toString();
-  const colon = text.indexOf(':');
-  return colon < 0 ? undefined : { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }

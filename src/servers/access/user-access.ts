@@ -16,7 +16,7 @@ import type { AuthUser, AuthView } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
 import { removedText } from '../../model/removal.ts';
 import type { AuditLog } from './audit-log.ts';
-import { Credentials, isBlank } from './credentials.ts';
+import { Credentials, explainUnusableToken, isBlank } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
 import { Rights } from './rights.ts';
@@ -93,11 +93,16 @@ export class UserAccess implements AccessControl, Logins {
     // Without certificates gossip tells it to everybody, and nodes that read the shard map of others have nothing to show.
     if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
     const credential = this.#credentials.of(caller, this.#view);
-    if (credential === undefined) return { kind: 'unknown', reason: whyUnknown(caller, this.#view) };
+    if (credential === undefined) {
+      const reason = whyUnknown(caller, this.#view);
+      return { kind: 'unknown', reason, ...(reason === NO_USERS_LOADED && { isUnverifiable: true }) };
+    }
     if (credential.kind === 'node') {
       const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
       return isOwnKeyAccess && this.#options.followsStore ? undefined : refusalOfNode(credential.identity, need);
     }
+    // A node that does not follow the store is not notified when a token is revoked or a user is deleted.
+    if (!this.#options.followsStore && !this.#isConfirmed) void this.#refresh();
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${lack(need)}` };
@@ -223,6 +228,9 @@ export class UserAccess implements AccessControl, Logins {
   }
 }
 
+const NO_USERS_LOADED =
+  'this node has had no leader since it started, so it has not loaded any users: use a certificate of the user root';
+
 const UNREADY: Refusal = {
   kind: 'unready',
   reason: 'this node has not yet learned from a leader whether the cluster has users',
@@ -245,12 +253,9 @@ function refusalOfNode({ nodeId, role }: Extract<Identity, { kind: 'node' }>, ne
 
 function whyUnknown({ identity, token, removed }: Caller, view: AuthView): string {
   if (removed !== undefined) return removedText(removed);
-  if (isBlank(view) && (token !== undefined || identity !== undefined))
-    return (
-      'this node has had no leader since it started, so it has not loaded ' +
-      'any users: use a certificate of the user root'
-    );
-  if (token !== undefined) return 'the token or password is invalid, expired or revoked';
+  if (isBlank(view) && (token !== undefined || identity !== undefined)) return NO_USERS_LOADED;
+  if (token !== undefined)
+    return explainUnusableToken(token, view) ?? 'the token or password is invalid, expired or revoked';
   if (identity?.kind === 'user') return `the certificate's user ${identity.user} does not exist in this cluster`;
   return 'this cluster requires a certificate, a token, or a user name and password';
 }

@@ -73,9 +73,15 @@ const TELLING: readonly string[] = [
   '/console/changed',
   '/console/events',
 ];
+const LOGIN_HELP =
+  'To log in, reload this page and enter your token as the password, with any user name.\n' +
+  'If you have a password, you can enter your user name and password instead.\n' +
+  'An admin can create a token with: funkctl token create NAME --permission read\n';
+/** Unlike a Basic challenge, this one does not make the browser open its login dialog. */
+const SILENT_CHALLENGE = 'Bearer realm="funknode"';
 const FOREIGN: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
 const FAILED: PageAnswer = { status: 500, body: { problem: 'internal error; see the log of this node' } };
-const FULL: Answer = { status: 503, body: `${STREAMS_MAX} consoles are already open on this node; use another node\n` };
+const FULL: Answer = { status: 503, body: `this node already serves ${STREAMS_MAX} console pages; use another node\n` };
 
 export class Console {
   readonly #options: ConsoleOptions;
@@ -139,8 +145,7 @@ export class Console {
     if (path === '/console/routing') return sendResult(response, await this.#routing(request));
     if (path === '/console/vitals') return sendResult(response, await this.#vitalsOf(request));
     if (path === '/console/own') return sendResult(response, await this.#ownPart(request));
-    if (path === '/console/rooms')
-      return sendResult(response, await readRooms(this.#options.storeFor(this.#callerOf(request))));
+    if (path === '/console/rooms') return sendResult(response, await this.#readLocks(request));
     if (path === '/console/events') return sendResult(response, await this.#events(request));
     if (path === '/console/keys') return sendResult(response, await this.#keys(request));
     if (path === '/console/changed') return sendResult(response, await this.#changed(request, response));
@@ -167,10 +172,10 @@ export class Console {
     const name = queryOf(request).get('name') ?? id;
     if (name === id) return handle.stats().routing;
     const member = members.find((one) => one.name === name);
-    if (member === undefined) throw new PageProblem(`${id} does not know a member with this name`);
+    if (member === undefined) throw new PageProblem(`${id} has no record of a member with this name`);
     const stats = await this.#others.read(member, 'routing');
     if (typeof stats === 'object' && stats !== null && 'requests' in stats) return stats;
-    throw new PageProblem(`${name} is not responding to ${id} on its HTTP port`);
+    throw new PageProblem(`${id} cannot reach the HTTP port of ${name}`);
   }
 
   /** `?part=vitals&name=n1`: for the console of another node. Never passed on. */
@@ -190,6 +195,13 @@ export class Console {
     const asker = { access: this.#access, caller: this.#callerOf(request) };
     const from = since === 0 ? 0 : this.#options.wall() - since;
     return { events: await toldEvents(this.#options.history, asker, { from, kinds: [], limit }) };
+  }
+
+  #readLocks(request: IncomingMessage): Promise<object> {
+    const { leader, kind } = this.#options.handle.view();
+    // Without a leader, reading the leases would delay the response until it times out. A non-member cannot tell.
+    const canReadLeases = leader !== undefined || kind === 'non-member';
+    return readRooms(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
   }
 
   /** `?under=shop/&limit=100` */
@@ -223,11 +235,18 @@ export class Console {
     if (!this.#access.isEnforced) return undefined;
     const caller = this.#callerOf(request);
     const refusal = await decide(this.#access, caller, [READ]);
+    if (refusal === undefined && path === '/' && this.#access.userOf(caller) !== undefined)
+      this.#access.record(caller, 'GET /', undefined);
     if (refusal === undefined || refusal.kind === 'unready') return undefined;
+    // After a 401 the browser forgets the credential, although it may turn out to be valid.
+    if (refusal.isUnverifiable === true && this.#options.handle.view().leader === undefined)
+      return { status: 503, body: `${refusal.reason}\n` };
     // Browsers ask first without a credential, and this answer makes them ask their user for one.
     const isFirst = path === '/' && caller.token === undefined && caller.identity === undefined;
     if (!isFirst) this.#access.record(caller, `GET ${path}`, refusal);
-    return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
+    if (path !== '/') return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
+    // A browser asks for other credentials only after a 401, so a 403 would lock in a user who lacks the permission.
+    return { status: 401, body: `Access denied: ${refusal.reason}.\n\n${LOGIN_HELP}` };
   }
 
   #callerOf({ socket, headers }: IncomingMessage): Caller {
@@ -248,12 +267,15 @@ export class Console {
       response.end();
       return 200;
     }
-    const caller = this.#access.lasting(this.#callerOf(request));
-    const forget = this.#access.onChange(() => {
+    const caller = this.#callerOf(request);
+    const endIfDenied = (): void => {
       const refusal = this.#access.refusal(caller, READ);
       if (refusal !== undefined && refusal.kind !== 'unready') response.end();
-    });
+    };
+    const forget = this.#access.onChange(endIfDenied);
     const leave = this.#feed.open((message) => {
+      // No event reports that a token has expired.
+      if (this.#access.isEnforced) endIfDenied();
       // A stream that was ended stays open until its client has read the rest.
       if (response.writableEnded) return;
       response.write(`data: ${message}\n\n`);
@@ -345,18 +367,20 @@ function unknownName(name: string): Answer {
   const shown = name.replace(/[^\w.-]/g, '?').slice(0, 100);
   const body =
     `the console is not served under the host name ${shown}, because anyone could point ` +
-    "that name at this node: open the console by the node's address or by its name without " +
+    "that name at this node. Use the node's IP address or its host name without " +
     `the domain, or start the node with --console-name ${shown}\n`;
   return { status: 421, body };
 }
 
 function sendText(response: ServerResponse, { status, body }: Answer): number {
+  // The page polls in the background, and each of those requests would open a dialog.
+  const challenge = response.req.headers['sec-fetch-dest'] === 'empty' ? SILENT_CHALLENGE : AUTHENTICATE;
   response.writeHead(status, {
     ...SAFE_HEADERS,
     'Content-Type': TEXT,
     'Cache-Control': 'no-store',
     'Content-Length': Buffer.byteLength(body),
-    ...(status === 401 ? { 'WWW-Authenticate': AUTHENTICATE } : {}),
+    ...(status === 401 ? { 'WWW-Authenticate': challenge } : {}),
     ...(status === 405 ? { Allow: 'GET, HEAD', Connection: 'close' } : {}),
   });
   response.end(response.req.method === 'HEAD' ? undefined : body);

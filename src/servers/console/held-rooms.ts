@@ -14,7 +14,7 @@ const PLACES_MAX = 8;
 const TEXT_MAX = 200;
 
 /** Rejects with an error whose message is for people. */
-export async function readRooms(store: StoreAccess): Promise<RoomsMessage> {
+export async function readRooms(store: StoreAccess, canReadLeases: boolean): Promise<RoomsMessage> {
   const { kvs, count } = await readKeys(store, {
     ...rangeOf(utf8('')),
     limit: KEYS_MAX,
@@ -27,7 +27,8 @@ export async function readRooms(store: StoreAccess): Promise<RoomsMessage> {
     lease: lease ?? NO_LEASE,
   }));
   const rooms = roomsIn(keys).slice(0, ROOMS_MAX);
-  const shown = new Set(rooms.flatMap(({ places }) => places.slice(0, PLACES_MAX).map(({ lease }) => lease)));
+  const leaseIds = rooms.flatMap(({ places }) => places.slice(0, PLACES_MAX).map(({ lease }) => lease));
+  const shown = new Set(canReadLeases ? leaseIds : []);
   // Processes have one lease for all that they hold.
   const leases = new Map(await Promise.all([...shown].map(async (id) => [id, await leaseOf(store, id)] as const)));
   const told = await Promise.all(rooms.map((room) => tellRoom(store, room, leases)));

@@ -5,6 +5,7 @@ import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { Asker, AskManagement } from '../../api/local-calls.ts';
 import { findPolicy } from '../../api/management/methods.ts';
+import { accessTokenIn } from '../../api/access/authorization-header.ts';
 import { callerOf } from '../../api/access/passed-caller.ts';
 import { isLoopbackAsker } from './asking-browser.ts';
 import type { AskStatus } from './member-vitals.ts';
@@ -69,7 +70,7 @@ export class PageCalls {
       const { rights } = await this.#standingOf(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }
-    const answer = await this.#ask({ method, request: asked.request, node, asker: askerOf(request, peer) });
+    const answer = await this.#ask({ method, request: asked.request, node, asker: this.#identify(request, peer) });
     return answer.kind === 'done'
       ? { status: 200, body: { response: plain(answer.response) } }
       : problem(answer.status === UNAUTHENTICATED ? 401 : 409, answer.text);
@@ -77,9 +78,17 @@ export class PageCalls {
 
   /** Asked with the rights of the reader. */
   async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<AskStatus> {
-    const asker = askerOf(request, peer);
+    const asker = this.#identify(request, peer);
     const answer = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });
     return answer?.kind === 'done' ? (answer.response as { status?: Record<string, unknown> }).status : undefined;
+  }
+
+  /** Sends a token that came as a password as a bearer token, which older nodes accept in forwarded calls. */
+  #identify(request: IncomingMessage, peer: Peer): Asker {
+    const asker = askerOf(request, peer);
+    const token = accessTokenIn(request.headers.authorization ?? '');
+    if (token === undefined || this.#access.standingOf(callerOf(peer, asker.sent)).shown !== 'token') return asker;
+    return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
   }
 
   /** A node that has just started asks the leader first whether the cluster has users. */
