@@ -30,7 +30,7 @@ type Times = readonly (readonly [what: string, ms: number])[];
 async function open(browser: Browser, node: Funknode): Promise<Page> {
   const page = await (await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
   await page.goto(`http://${node.endpoint('ep.http')}/`);
-  await page.getByText('2 of 5 voters can fail').waitFor();
+  await page.getByText('can tolerate 2 voter failures').waitFor();
   return page;
 }
 
@@ -57,7 +57,7 @@ async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
   await sleep(QUIET_MS);
   const killedAt = Date.now();
   await own.kill();
-  await page.getByText(new RegExp(`live, as (?!${own.id})n\\d sees it`)).waitFor();
+  await page.getByText(new RegExp(`Live as seen by (?!${own.id})n\\d`)).waitFor();
   const liveMs = Date.now() - killedAt;
   await page.getByText(/is down.* The cluster can tolerate the loss of 1 more/).waitFor();
   return [

@@ -33,7 +33,7 @@ async function main(): Promise<void> {
   for (let round = 0; round < words.opens; round++) {
     const page = await open(browser, large.url);
     await sleep(PAINT_MS);
-    await page.getByText('What happened').first().waitFor();
+    await page.getByText('Timeline').first().waitFor();
     paints.push(await page.evaluate(paintedAt));
     wholes.push(await page.evaluate(verdictPaintedAt));
     await page.close();

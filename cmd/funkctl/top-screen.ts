@@ -104,6 +104,7 @@ export class TopState {
     return {
       node: status.nodeId,
       state: status.state,
+      isNonMember: status.role === 'NonMember',
       stateForMs: status.stateForMs + since,
       leader: status.leaderId,
       members: members.map(({ name, serfState, raftState, tags }) => ({

@@ -41,6 +41,8 @@ export interface ClusterFacts {
   readonly leader: string;
   /** Who has led before, if that was seen. */
   readonly formerLeader?: string;
+  /** A non-member does not track the leader, so an empty `leader` says nothing about the cluster. */
+  readonly isNonMember?: boolean;
   readonly members: readonly FactsOfMember[];
   readonly shardCount: number;
   /** Shards whose owner is not alive. */
@@ -151,9 +153,13 @@ export function noQuorumText(missing: readonly string[], voters: number): string
 
 export const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
 
-function leaderFindings({ leader, waiting, state, stateForMs }: ClusterFacts): Finding[] {
+function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember }: ClusterFacts): Finding[] {
   const isBeginning = state === 'Starting' || state === 'Joining' || state === 'Stopping';
   if (leader !== '' || waiting !== undefined || isBeginning) return [];
+  if (isNonMember === true) {
+    const text = `${node} is a non-member, so it does not track the leader or the shard map.`;
+    return [{ severity: 'notice', text, advice: 'Connect to a voter to see the health of the cluster.' }];
+  }
   const advice = 'This takes a second or two. If it persists, check that a majority of the voters is running.';
   return [{ severity: 'fault', text: NO_LEADER_TEXT, advice, forMs: stateForMs }];
 }
@@ -304,7 +310,8 @@ function wellFinding(facts: ClusterFacts): Finding {
     const advice = 'With three voters, one can fail.';
     return { severity: 'well', text: `Operational: ${shards}. ${noToleranceText(voters)}`, advice };
   }
-  return { severity: 'well', text: `Operational: ${spare} of ${voters} voters can fail, ${shards}.`, advice: '' };
+  const tolerance = `The cluster can tolerate ${spare} voter ${spare === 1 ? 'failure' : 'failures'}.`;
+  return { severity: 'well', text: `Operational: ${shards}. ${tolerance}`, advice: '' };
 }
 
 export function noToleranceText(voters: number): string {

@@ -43,7 +43,11 @@ interface DebugSession {
 }
 
 export interface Browser {
-  newContext(options: { readonly viewport: { readonly width: number; readonly height: number } }): Promise<Context>;
+  newContext(options: {
+    readonly viewport: { readonly width: number; readonly height: number };
+    readonly ignoreHTTPSErrors?: boolean;
+    readonly httpCredentials?: { readonly username: string; readonly password: string };
+  }): Promise<Context>;
   close(): Promise<void>;
 }
 

@@ -8,6 +8,7 @@ import { skipWithout } from '../peers/peer.ts';
 import { accessibilityFaults, type Browser, type Page, startChromium, tabTo } from './chromium.ts';
 import { largeConsole } from './large-console.ts';
 import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
+import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
 /** Only guards against hanging: other tests keep the machine busy. */
 const PATIENCE_MS = 90_000;
@@ -49,7 +50,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
 
   it('says that all is well, and finds the owner of a key by the keyboard', async () => {
     page = await open('n1');
-    await page.getByText('Operational: 1 of 3 voters can fail, every shard is served.').waitFor();
+    await page.locator('.verdict.well:has-text("1 voter failure")').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
     await page.keyboard.type('cart-17');
     const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby$/);
@@ -84,9 +85,9 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     let outcome = '';
     // On a busy machine the leader may just have changed; the page then says that nothing was done.
     for (let tries = 0; tries < 5 && outcome !== 'Done.'; tries++) {
-      await page.getByRole('button', { name: 'Set weight …', exact: true }).click();
+      await page.getByRole('button', { name: 'Set weight…', exact: true }).click();
       await page.getByText('funkctl shards set --weight n2=2').waitFor();
-      await page.getByText(/shards? moves?[.:]|No plan/i).waitFor();
+      await page.getByText(/shards? will move|preview is unavailable/).waitFor();
       if (tries === 0) assert.deepEqual(await accessibilityFaults(page), []);
       await page.getByRole('button', { name: 'Set weight', exact: true }).click();
       outcome = (await page.locator('dialog .done, dialog .failed').textContent()) ?? '';
@@ -95,6 +96,17 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.equal(outcome, 'Done.');
     const { settings } = await (await (nodes.get('n1') as NodeProcess).client()).configureShards({});
     assert.deepEqual(settings.nodeWeights, [{ nodeId: 'n2', weight: 2 }]);
+  });
+
+  it("marks a drained node in another node's console, and offers to undrain it", async () => {
+    const client = await (nodes.get('n1') as NodeProcess).client();
+    await client.drain({ node: 'n3' });
+    await page.getByRole('link', { name: 'Members', exact: true }).click();
+    await page.locator('.row:has(.state.drained) a:text-is("n3")').click();
+    await page.locator('.facts .state.drained').waitFor();
+    await page.getByRole('button', { name: 'Undrain…', exact: true }).waitFor();
+    await client.undrain({ node: 'n3' });
+    await page.locator('.facts .state.alive').waitFor();
   });
 
   it('keeps the focus when a link or a button goes away, and lets the keyboard scroll a long value', async () => {
@@ -149,7 +161,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await using large = await largeConsole({ members: 3_000, shards: 10_000 });
     const opened = await (await browser.newContext({ viewport: { width: 1000, height: 700 } })).newPage();
     await opened.goto(`${large.url}#/members`);
-    await opened.getByText('3,000 known').waitFor();
+    await opened.getByText('3,000 total').waitFor();
     await opened.locator('.scroll').focus();
     await opened.keyboard.press('End');
     await opened.getByRole('row', { name: /^node-2999 .* 1\.2\.3/ }).waitFor();
@@ -157,7 +169,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await opened.getByLabel('Filter').fill('status:failed');
     await opened.getByText('1 of 3,000').waitFor();
     await opened.getByLabel('Filter').fill('');
-    await opened.getByText('3,000 known').waitFor();
+    await opened.getByText('3,000 total').waitFor();
     assert.ok((await opened.locator('.row').count()) < 100);
     const files = new PageFiles();
     const names = ['/index.html', '/page.js', '/page.css', '/icon.svg'];
@@ -170,14 +182,64 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     const leader = (await (await (nodes.get('n1') as NodeProcess).client()).status()).status.leaderId;
     const [own = '', last = ''] = [...nodes.keys()].filter((id) => id !== leader);
     await page.goto(`http://${await (nodes.get(own) as NodeProcess).endpoint('ep.http')}/`);
-    await page.getByText('All is well').waitFor();
+    await page.locator('.verdict.well').waitFor();
     nodes.get(leader)?.signal('SIGKILL');
     // On a busy machine the page sees the moment in which nobody leads.
-    await page.locator(`.recent:text-matches("in place of ${leader}|${leader} does not lead")`).waitFor();
+    await page.locator(`.recent:text-matches("replacing ${leader}|${leader} is no longer the leader")`).waitFor();
     await page.getByText(new RegExp(`${leader}, is down|is down: ${leader}`)).waitFor();
     nodes.get(own)?.signal('SIGKILL');
     const address = await (nodes.get(last) as NodeProcess).endpoint('ep.http');
     await page.waitForURL(`http://${address}/**`);
     await page.getByText(/^No quorum: 2 of 3 voters are missing/).waitFor();
+  });
+
+  it('shows the lost quorum in every view', async () => {
+    await page.locator('.shards .unserved').waitFor();
+    assert.deepEqual(await accessibilityFaults(page), []);
+    for (const view of ['Members', 'Shards', 'Services', 'Keys', 'Locks', 'Routing', 'Security']) {
+      await page.getByRole('link', { name: view, exact: true }).click();
+      await page.locator(`nav a[aria-current]:text-is("${view}")`).waitFor();
+      await page.locator('.strip.outage:has-text("No quorum")').waitFor();
+      assert.equal(await page.locator('.fresh.live').count(), 0, view);
+    }
+    assert.deepEqual(await accessibilityFaults(page), []);
+  });
+
+  it('does not show a verdict when no node is reachable', async () => {
+    await page.getByRole('link', { name: 'Overview', exact: true }).click();
+    for (const node of nodes.values()) node.signal('SIGKILL');
+    for (const shown of ['.strip.old', '.fresh.old', '.verdict.unknown']) await page.locator(shown).waitFor();
+    assert.deepEqual(await accessibilityFaults(page), []);
+  });
+
+  it('opens with the token of a read-only user, and closes when the token is revoked', async () => {
+    const node = scratch.start({
+      id: 'secured',
+      cluster: freshClusterName(),
+      env: adminEnvironment(scratch),
+      args: ['--secure'],
+    });
+    await securedStart(scratch, node);
+    const created = await funkctlAsAdmin(scratch, node, 'token', 'create', 'ann', '--permission', 'read');
+    const [password, url] = [created.out.trim(), `https://${await node.endpoint('ep.http')}`];
+    assert.ok(created.err.includes(url), created.err);
+    const context = await browser.newContext({
+      viewport: { width: 1000, height: 700 },
+      ignoreHTTPSErrors: true,
+      httpCredentials: { username: '', password },
+    });
+    context.setDefaultTimeout(PATIENCE_MS);
+    const opened = await context.newPage();
+    await opened.goto(`${url}/#/member/secured`);
+    await opened.locator('.fresh:has-text("ann")').waitFor();
+    await opened.locator('th:text-is("Applied log index")').waitFor();
+    assert.equal(await opened.locator('.actions button').count(), 0);
+    const audit = (await funkctlAsAdmin(scratch, node, 'audit')).out;
+    assert.match(audit, /ann .*GET \/ .*allowed/);
+    assert.equal((await funkctlAsAdmin(scratch, node, 'token', 'rotate')).code, 0);
+    await opened.getByRole('button', { name: 'Log in again' }).waitFor();
+    assert.equal(await opened.locator('main *').count(), 0);
+    for (const secret of [password.slice(-29), btoa(`:${password}`)])
+      assert.ok(!(node.output + audit).includes(secret));
   });
 });

@@ -30,7 +30,7 @@ const worst = (given: Partial<ClusterFacts>): string => {
 
 describe('the verdict on a cluster', () => {
   it('says how many voters may be lost while all is well', () => {
-    assert.equal(worst({}), 'well: Operational: 2 of 5 voters can fail, every shard is served.');
+    assert.equal(worst({}), 'well: Operational: every shard is served. The cluster can tolerate 2 voter failures.');
     assert.match(worst({ members: [member('n1')] }), /^well: .*The loss of the only voter would stop the cluster/);
     assert.equal(worst({ members: [member('n1', { isVoter: false })] }), 'well: Operational: every shard is served.');
   });

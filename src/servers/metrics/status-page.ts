@@ -1,7 +1,8 @@
 /** The status page: the members as this node sees them, as HTML and JSON. Values from other nodes are escaped. */
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { TAG_ROLE, TAG_SERVICE_NAME } from '../../model/tags.ts';
+import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME } from '../../model/tags.ts';
+import { formatShortDuration } from '../../model/text/durations.ts';
 
 /** Rows of the HTML page; the JSON has all. */
 const ROWS_MAX = 2_000;
@@ -22,6 +23,7 @@ export interface MemberReading {
   readonly name: string;
   readonly status: string;
   readonly address: string;
+  readonly isDrained: boolean;
   /** `meta.serviceName`; empty for a plain Serf agent. */
   readonly service: string;
   /** `voter`, `non-voter`, `non-member`, or empty. */
@@ -60,6 +62,7 @@ function memberReading(member: MemberView, now: number): MemberReading {
     name,
     status,
     address: formatEndpoint(address),
+    isDrained: status === 'alive' && tags.has(TAG_DRAINED),
     service: tags.get(TAG_SERVICE_NAME) ?? '',
     kind: tags.get(TAG_ROLE) ?? '',
     knownSeconds: Math.max(0, Math.round((now - member.knownSince) / 1_000)),
@@ -69,16 +72,22 @@ function memberReading(member: MemberView, now: number): MemberReading {
 
 /** `links`: other pages of this endpoint. No scripts, styles or external content. */
 export function statusHtml(reading: StatusReading, links: readonly string[]): string {
-  const { node, cluster, service, state, role, counts, members } = reading;
+  const { node, cluster, service, state, role, leader, counts, members } = reading;
   const shown = members.slice(0, ROWS_MAX).map(memberRow);
   const more =
-    members.length > ROWS_MAX ? `<p>${members.length - ROWS_MAX} more are in <a href="/status.json">JSON</a>` : '';
+    members.length > ROWS_MAX
+      ? `<p>${members.length - ROWS_MAX} more members are listed in <a href="/status.json">status.json</a>.`
+      : '';
   const summary = Object.entries(counts).map(([status, count]) => `${count} ${status}`);
+  const noLeader = role === 'NonMember' ? 'unknown, because this node is a non-member' : '<strong>none</strong>';
   return `<!doctype html>
 <html lang="en"><meta charset="utf-8"><title>${html(node)}</title>
 <h1>${html(node)}</h1>
-<p>cluster ${html(cluster)}${service === cluster ? '' : `, service ${html(service)}`}, ${html(state)}, ${html(role)}
-<p>members: ${html(summary.join(', '))}
+<p>Cluster: ${html(cluster)}${service === cluster ? '' : `<br>Service: ${html(service)}`}
+<br>State: ${html(state)}
+<br>Role: ${html(role)}
+<br>Leader: ${leader === null ? noLeader : html(leader)}
+<br>Members: ${html(summary.join(', '))}
 <table border="1" cellpadding="4">
 <tr>${COLUMNS.map((column) => `<th align="left">${column}`).join('')}
 ${shown.join('\n')}
@@ -88,24 +97,19 @@ ${more}
 `;
 }
 
-const COLUMNS: readonly string[] = ['Node', 'State', 'Address', 'Service', 'Kind', 'Known for', 'Endpoints'];
+const COLUMNS: readonly string[] = ['Node', 'State', 'Address', 'Service', 'Role', 'Age', 'Endpoints'];
 
 function memberRow(member: MemberReading): string {
   const endpoints = Object.entries(member.endpoints).map(([name, at]) => `${html(name)} ${html(at)}`);
   const cells = [
     member.name,
-    member.status,
+    member.isDrained ? 'drained' : member.status,
     member.address,
     member.service,
     member.kind,
-    duration(member.knownSeconds),
+    formatShortDuration(member.knownSeconds * 1_000),
   ];
   return `<tr>${cells.map((cell) => `<td>${html(cell)}`).join('')}<td>${endpoints.join('<br>')}`;
-}
-
-function duration(seconds: number): string {
-  if (seconds < 120) return `${seconds} s`;
-  return seconds < 7_200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3_600)} h`;
 }
 
 function html(text: string): string {

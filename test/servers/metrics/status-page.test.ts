@@ -36,6 +36,13 @@ describe('the status page', () => {
     assert.match(page, /ep\.x&quot; a&amp;b/);
   });
 
+  it('shows a drained node and a missing leader', () => {
+    const drained = fakeView({ id: 'n1', members: [{ name: 'n1', tags: { 'fn.drained': 'yes' } }] });
+    const reading = statusReading({ ...drained, leader: undefined }, 70_000);
+    assert.deepEqual([reading.members[0]?.status, reading.members[0]?.isDrained], ['alive', true]);
+    assert.match(statusHtml(reading, []), /Leader: <strong>none[\s\S]*<td>drained/);
+  });
+
   it('does not grow without end', () => {
     const many = fakeView({ id: 'm0', members: Array.from({ length: 2_100 }, (_, at) => ({ name: `m${at}` })) });
     const page = statusHtml(statusReading(many, 70_000), []);

@@ -31,7 +31,7 @@ export function ActionButton({ action, isDisabled = false }: ActionButtonProps):
       disabled={broken !== undefined || isDisabled}
       onClick={() => store.propose(action)}
     >
-      {action.name} …
+      {action.name}…
     </button>
   );
 }
@@ -82,7 +82,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
       <p>{action.text}</p>
       {action.plan !== undefined && progress.kind === 'asked' && <Plan question={action.plan} />}
       <p class="same">
-        The same as <code>{action.command}</code>
+        Equivalent command: <code>{action.command}</code>
       </p>
       {action.typed !== undefined && progress.kind === 'asked' && (
         <label class="typed">
@@ -96,9 +96,9 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
         </label>
       )}
       <p role="status" class={progress.kind}>
-        {progress.kind === 'working' && 'Under way …'}
+        {progress.kind === 'working' && 'In progress…'}
         {progress.kind === 'done' && 'Done.'}
-        {progress.kind === 'failed' && `Not done: ${progress.problem}`}
+        {progress.kind === 'failed' && `The action failed: ${progress.problem}`}
       </p>
       <div class="buttons">
         <button ref={closer} type="button" class="action" onClick={() => dialog.current?.close()}>
@@ -136,20 +136,20 @@ function Plan({ question }: { readonly question: object }): JSX.Element {
     inputs: [JSON.stringify(question)],
     everyMs: PLAN_MS,
   });
-  if (problem !== undefined) return <p class="quiet">No plan of the shards: {problem}</p>;
-  if (answer === undefined) return <p class="quiet">Planning …</p>;
+  if (problem !== undefined) return <p class="quiet">The preview is unavailable: {problem}</p>;
+  if (answer === undefined) return <p class="quiet">Loading the preview…</p>;
   const changed = answer.nodes.filter(({ before, after }) => before !== after);
-  if (changed.length === 0) return <p>No shard moves.</p>;
+  if (changed.length === 0) return <p>No shards will move.</p>;
   return (
     <div class="plan">
       {picture !== undefined && picture.node.pauses.length > 0 && (
-        <p>Moves are paused: what need not move does so when the pause ends.</p>
+        <p>Moves are paused, so voluntary moves will wait until the pause ends.</p>
       )}
       {answer.moved === 0 ? (
-        <p>No shard moves, and the nodes have:</p>
+        <p>No shards will move, but the shard counts will change:</p>
       ) : (
         <p>
-          <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard moves' : 'shards move'}:
+          <b>{countText(answer.moved)}</b> {answer.moved === 1 ? 'shard' : 'shards'} will move:
         </p>
       )}
       <table>
@@ -157,7 +157,7 @@ function Plan({ question }: { readonly question: object }): JSX.Element {
           <tr>
             <th scope="col">Node</th>
             <th scope="col">Shards now</th>
-            <th scope="col">After</th>
+            <th scope="col">Shards after</th>
           </tr>
         </thead>
         <tbody>

@@ -17,19 +17,20 @@ export async function ask<Response>(method: string, request: object, node?: stri
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({ method, request, node }),
   }).catch(() => undefined);
-  if (answer === undefined) throw new Error('the node does not answer; what was asked may still be done');
+  if (answer === undefined)
+    throw new Error('the node did not respond, so the request may or may not have taken effect');
   const text = await answer.text();
   // A refusal by the server itself is plain text.
   if (!text.startsWith('{')) throw new Error(text.trim());
   const told = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
-  if (told.response === undefined) throw new Error(told.problem ?? 'the node gave no answer');
+  if (told.response === undefined) throw new Error(told.problem ?? 'the node returned an empty response');
   return told.response;
 }
 
 /** Rejects with an error whose message is for people. */
 export async function readTold<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
   const answer = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
-  if (answer === undefined) throw new Error('the node does not answer');
+  if (answer === undefined) throw new Error('the node is not responding');
   const text = await answer.text();
   if (!text.startsWith('{')) throw new Error(text.trim());
   const told = JSON.parse(text) as Response & { readonly problem?: string };

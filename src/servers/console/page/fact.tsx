@@ -4,12 +4,14 @@ import type { ComponentChildren, JSX } from 'preact';
 interface FactProps {
   readonly name: string;
   readonly note: string;
+  /** Shows the value and the note in the color of a fault. */
+  readonly isBad?: boolean;
   readonly children: ComponentChildren;
 }
 
-export function Fact({ name, note, children }: FactProps): JSX.Element {
+export function Fact({ name, note, isBad = false, children }: FactProps): JSX.Element {
   return (
-    <div>
+    <div class={isBad ? 'bad' : undefined}>
       <dt>{name}</dt>
       <dd>{children}</dd>
       <dd class="note">{note}</dd>

@@ -10,13 +10,15 @@ const AT_ONCE_MS = 100;
 export interface Follower {
   onMessage(message: PictureMessage): void;
   /** `isRefused`: the node has answered, and will not show the cluster. */
-  onBreak(reason: string, how: { readonly isRefused: boolean }): void;
+  onBreak(reason: string, how: { readonly isRefused: boolean; readonly needsLogin: boolean }): void;
 }
 
-export async function followNode(follower: Follower): Promise<never> {
+export async function followNode(follower: Follower): Promise<void> {
   for (;;) {
-    const { hadNews, text, isRefused } = await readOnce(follower);
-    follower.onBreak(text, { isRefused });
+    const { hadNews, text, isRefused, needsLogin = false } = await readOnce(follower);
+    follower.onBreak(text, { isRefused, needsLogin });
+    // Retries would only fill the audit log.
+    if (needsLogin) return;
     await new Promise((resolve) => setTimeout(resolve, hadNews ? AT_ONCE_MS : AGAIN_MS));
   }
 }
@@ -24,6 +26,7 @@ export async function followNode(follower: Follower): Promise<never> {
 interface Break {
   readonly text: string;
   readonly isRefused: boolean;
+  readonly needsLogin?: boolean;
   readonly hadNews: boolean;
 }
 
@@ -33,13 +36,15 @@ async function readOnce(follower: Follower): Promise<Break> {
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
   try {
     const answer = await fetch('console/stream', { signal: aborter.signal, cache: 'no-store' });
-    if (!answer.ok || answer.body === null)
-      return { text: (await answer.text()).trim(), isRefused: answer.status < 500, hadNews };
+    if (!answer.ok || answer.body === null) {
+      const needsLogin = answer.status === 401 || answer.status === 403;
+      return { text: (await answer.text()).trim(), isRefused: answer.status < 500, needsLogin, hadNews };
+    }
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
     let unread = '';
     for (;;) {
       const { value, done } = await reader.read();
-      if (done) return { text: 'the node has ended the connection', isRefused: false, hadNews };
+      if (done) return { text: 'the node closed the connection', isRefused: false, hadNews };
       hadNews = true;
       clearTimeout(watchdog);
       watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
@@ -50,7 +55,7 @@ async function readOnce(follower: Follower): Promise<Break> {
     }
   } catch {
     // Browsers do not say what was wrong.
-    return { text: 'the node does not answer', isRefused: false, hadNews };
+    return { text: 'the node is not responding', isRefused: false, hadNews };
   } finally {
     clearTimeout(watchdog);
   }

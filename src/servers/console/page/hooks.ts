@@ -13,7 +13,7 @@ export const Parts: preact.Context<PageParts | undefined> = createContext<PagePa
 
 export function useParts(): PageParts {
   const parts = useContext(Parts);
-  if (parts === undefined) throw new Error('the page gives each view its parts');
+  if (parts === undefined) throw new Error('useParts must be called inside Parts.Provider');
   return parts;
 }
 

@@ -29,17 +29,18 @@ export function KeysView(): JSX.Element {
       <div class="head">
         <h1 id="keys">Keys</h1>
         <p class="quiet" role="status">
-          {answer !== undefined && `${countText(answer.count)} here, revision ${answer.revision}`}
+          {answer !== undefined &&
+            `${countText(answer.count)} ${answer.count === 1 ? 'key' : 'keys'} at revision ${answer.revision}`}
         </p>
       </div>
-      <PresentAlone what="Keys are shown" />
+      <PresentAlone what="Keys" />
       <div class="lookup">
-        <label for="under">Begin with</label>
+        <label for="under">Prefix</label>
         <input
           id="under"
           type="search"
           value={prefix}
-          placeholder="a prefix, such as shop/"
+          placeholder="for example, shop/"
           autocomplete="off"
           spellcheck={false}
           onInput={({ currentTarget }) => {
@@ -49,12 +50,12 @@ export function KeysView(): JSX.Element {
         />
         <output class="quiet">
           {(answer?.count ?? 0) > KEYS_MAX
-            ? `The first ${countText(KEYS_MAX)} of them; a longer prefix shows others.`
+            ? `Only the first ${countText(KEYS_MAX)} keys are shown. Enter a longer prefix to see others.`
             : ''}
         </output>
       </div>
       {problem !== undefined && <p role="alert">{problem}</p>}
-      {answer?.count === 0 && <p class="quiet">There is no such key.</p>}
+      {answer?.count === 0 && <p class="quiet">No keys found.</p>}
       <PlainTable heads={['Key', 'Revision', 'Writes', 'Lease', 'Value']}>
         {folders.map(({ prefix: folder, count }) => (
           <tr key={folder}>
@@ -124,7 +125,7 @@ function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair:
 
 /** Read again whenever the key is written. */
 function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
-  const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'the key is gone', {
+  const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'The key has been deleted.', {
     inputs: [revision],
     everyMs: 0,
   });

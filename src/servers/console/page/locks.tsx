@@ -15,12 +15,12 @@ const ASK_MS = 5_000;
 const KINDS: Readonly<Record<string, readonly [title: string, word: string]>> = {
   lock: ['Lock', 'lock'],
   election: ['Election', 'leadership of'],
-  singleton: ['Job of one process', 'job'],
-  semaphore: ['Semaphore', 'permit of'],
-  'read-write-lock': ['Lock for readers or a writer', 'lock'],
-  schedule: ['Planned job', 'job'],
-  once: ['Job that is done once', 'job'],
-  etcd: ['Lock or election of an etcd client', 'lock'],
+  singleton: ['Singleton job', 'job'],
+  semaphore: ['Semaphore', 'permit of semaphore'],
+  'read-write-lock': ['Read-write lock', 'lock'],
+  schedule: ['Scheduled job', 'job'],
+  once: ['One-time job', 'job'],
+  etcd: ['etcd lock or election', 'lock'],
 };
 
 interface Told extends RoomsMessage {
@@ -41,15 +41,16 @@ export function LocksView(): JSX.Element {
       <div class="head">
         <h1 id="locks">Locks, elections and jobs</h1>
         {answer !== undefined && answer.firstKeys > 0 && (
-          <p class="quiet">Of the first {countText(answer.firstKeys)} keys of the store; there are more.</p>
+          <p class="quiet">Only the first {countText(answer.firstKeys)} keys in the store were searched.</p>
         )}
       </div>
-      <PresentAlone what="Locks are shown" />
+      <PresentAlone what="Locks" />
       {problem !== undefined && <p role="alert">{problem}</p>}
-      {answer?.rooms.length === 0 && <p class="quiet">Nobody holds a lock, leads an election or runs a job.</p>}
+      {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
+      {answer?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
       {answer !== undefined && answer.rooms.length > 0 && (
         <GroupedTable
-          heads={['Name', 'Who has it', 'Fencing token', 'Time left', 'Who waits', ...(mayRelease ? ['Action'] : [])]}
+          heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
         >
           {answer.rooms.map((room) => (
             <RoomRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
@@ -58,8 +59,8 @@ export function LocksView(): JSX.Element {
       )}
       {answer !== undefined && answer.rooms.length > 0 && (
         <p class="quiet why">
-          Time left: until others get it if the process does not renew its lease. Living processes do so after a third
-          of the time.
+          A holder loses its lock when its lease expires. A running process renews its lease after a third of the lease
+          time.
         </p>
       )}
     </section>
@@ -77,9 +78,7 @@ function RoomRows({ room, age }: RoomProps): JSX.Element {
   const { kind, namespace, name, places, more, lastRun } = room;
   const [title, word] = KINDS[kind] ?? [kind, kind];
   const having = places.filter(({ standing }) => standing !== 'waits');
-  const waiting = places
-    .filter(({ standing }) => standing === 'waits')
-    .map(({ by }) => by || 'a process without a name');
+  const waiting = places.filter(({ standing }) => standing === 'waits').map(({ by }) => by || 'unnamed process');
   const rows = having.length === 0 ? [undefined] : having;
   return (
     <tbody class="group">
@@ -95,15 +94,17 @@ function RoomRows({ room, age }: RoomProps): JSX.Element {
             </th>
           )}
           <td>
-            {place === undefined ? 'nobody' : place.by || 'a process without a name'}
-            {place?.standing === 'perhaps' && <span class="kind">or waits, if there are fewer permits</span>}
+            {place === undefined ? 'none' : place.by || 'unnamed process'}
+            {place?.standing === 'perhaps' && (
+              <span class="kind">may be waiting, depending on the number of permits</span>
+            )}
             {lastRun !== '' && <span class="kind">{lastRunText(lastRun, place !== undefined)}</span>}
           </td>
           <td>{place?.token}</td>
           <td class="rate">{place !== undefined && leftOf(place, age)}</td>
           {at === 0 && (
             <td rowSpan={rows.length}>
-              {waiting.length + more === 0 ? 'nobody' : waiting.join(', ')}
+              {waiting.length + more === 0 ? 'none' : waiting.join(', ')}
               {more > 0 && ` and ${countText(more)} more`}
             </td>
           )}
@@ -115,8 +116,8 @@ function RoomRows({ room, age }: RoomProps): JSX.Element {
 }
 
 function leftOf({ leftSeconds, ttlSeconds }: ToldPlace, age: number): string {
-  if (leftSeconds === undefined) return 'not known';
-  return `${Math.max(0, Math.round(leftSeconds - age / 1_000))} of ${ttlSeconds} s`;
+  if (leftSeconds === undefined) return 'unknown';
+  return `${Math.max(0, Math.round(leftSeconds - age / 1_000))}s of ${ttlSeconds}s`;
 }
 
 /** `2026-01-31T05:00:00.000Z done` */
@@ -125,6 +126,6 @@ function lastRunText(text: string, isRunning: boolean): string {
   const time = Date.parse(at);
   if (Number.isNaN(time)) return '';
   return isRunning
-    ? `run of ${clockText(time)}`
-    : `last run ${clockText(time)}, ${state === 'done' ? 'done' : 'not done'}`;
+    ? `running, scheduled for ${clockText(time)}`
+    : `last run at ${clockText(time)}, ${state === 'done' ? 'completed' : 'not completed'}`;
 }

@@ -1,9 +1,11 @@
 /** The console: what every node shows to a browser at its HTTP port. */
 import { type JSX, render } from 'preact';
+import { useMemo } from 'preact/hooks';
 import { Colours } from '../view/colours.ts';
-import { ageText, clockText } from '../view/times.ts';
+import { findOutage } from '../view/outage.ts';
 import { ProposedAction } from './action-button.tsx';
-import { Parts, useKnown, useParts, usePlace, useSinceHeard } from './hooks.ts';
+import { Freshness, LinkState, OutageBanner } from './banners.tsx';
+import { Parts, useKnown, usePlace } from './hooks.ts';
 import { keepFocus } from './keep-focus.ts';
 import { KeysView } from './keys.tsx';
 import { LocksView } from './locks.tsx';
@@ -14,7 +16,7 @@ import { PlacementView } from './placement.tsx';
 import { RoutingView } from './routing.tsx';
 import { SecurityView } from './security.tsx';
 import { ServicesView } from './services.tsx';
-import { othersOf, Store } from './store.ts';
+import { Store } from './store.ts';
 
 const VIEWS: readonly (readonly [view: string, title: string])[] = [
   ['', 'Overview'],
@@ -29,10 +31,12 @@ const VIEWS: readonly (readonly [view: string, title: string])[] = [
 
 function Page(): JSX.Element {
   const place = usePlace();
-  const { picture } = useKnown();
+  const { picture, broken } = useKnown();
+  const outage = useMemo(() => picture && findOutage(picture), [picture]);
   const shown = place.view === 'member' ? 'members' : place.view;
   const title = VIEWS.find(([view]) => view === shown)?.[1] ?? 'Overview';
-  document.title = picture === undefined ? 'funknode' : `${title} – ${picture.node.cluster}`;
+  const alarm = broken !== undefined ? 'Disconnected: ' : outage !== undefined ? 'Critical: ' : '';
+  document.title = picture === undefined ? 'funknode' : `${alarm}${title} – ${picture.node.cluster}`;
   return (
     <>
       <header class="top">
@@ -47,10 +51,14 @@ function Page(): JSX.Element {
             </a>
           ))}
         </nav>
-        <Freshness />
+        <Freshness outage={outage} />
       </header>
       <LinkState />
-      <main>{picture === undefined ? <Waiting /> : <View view={place.view} />}</main>
+      {/* The overview opens with the same finding. */}
+      {outage !== undefined && broken === undefined && title !== 'Overview' && <OutageBanner outage={outage} />}
+      <main class={broken === undefined ? undefined : 'stale'}>
+        {picture === undefined || broken?.needsLogin === true ? <Waiting /> : <View view={place.view} />}
+      </main>
       <ProposedAction />
     </>
   );
@@ -81,56 +89,7 @@ function View({ view }: { readonly view: string }): JSX.Element {
 
 function Waiting(): JSX.Element | null {
   const { broken } = useKnown();
-  return broken === undefined ? <p class="quiet pad">Asking the node …</p> : null;
-}
-
-function Freshness(): JSX.Element {
-  const { picture, broken, lookingAt } = useKnown();
-  const state = broken !== undefined ? 'old' : lookingAt !== undefined ? 'past' : 'live';
-  if (picture === undefined) return <span class="fresh" />;
-  return (
-    <span class={`fresh ${state}`}>
-      <i aria-hidden="true" /> {state === 'live' ? 'live' : state === 'past' ? 'past' : 'old'}, as{' '}
-      <a href={`#/member/${encodeURIComponent(picture.node.id)}`}>{picture.node.id}</a> sees it
-    </span>
-  );
-}
-
-/** Says how old the picture is once there is no news, or that the past is shown. */
-function LinkState(): JSX.Element | null {
-  const { store } = useParts();
-  const { picture, broken, heardAt, lookingAt } = useKnown();
-  const age = useSinceHeard(heardAt);
-  if (broken !== undefined) {
-    const others = othersOf(picture);
-    return (
-      <div class="strip old" role="alert">
-        {picture === undefined ? '' : `This picture is ${ageText(age)} old: `}
-        {broken.reason}.{broken.isRefused ? '' : ' Trying again.'}
-        {others.length > 0 && (
-          <span>
-            {' '}
-            Go on with{' '}
-            {others.slice(0, 4).map(({ name, url }) => (
-              <a key={name} href={`${url}/${location.hash}`}>
-                {name}
-              </a>
-            ))}
-          </span>
-        )}{' '}
-        <a href="?plain">Plain page</a>
-      </div>
-    );
-  }
-  if (lookingAt === undefined) return null;
-  return (
-    <div class="strip past" role="status">
-      This is the cluster as it was at {clockText(lookingAt)}.{' '}
-      <button type="button" onClick={() => store.lookAt(undefined)}>
-        Back to now
-      </button>
-    </div>
-  );
+  return broken === undefined ? <p class="quiet pad">Connecting…</p> : null;
 }
 
 const store: Store = new Store();

@@ -2,9 +2,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';
-import { type MemberRow, rowsOf } from '../view/member-rows.ts';
+import { displayedStatus, type MemberRow, rowsOf } from '../view/member-rows.ts';
 import type { Picture } from '../view/picture.ts';
-import { ageText, countText } from '../view/times.ts';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
 import { useKnown, usePlace } from './hooks.ts';
 import { PresentAlone } from './present-alone.tsx';
@@ -19,12 +20,14 @@ export function MemberView(): JSX.Element | null {
     return (
       <section class="panel">
         <h1>{name}</h1>
-        <p>{picture.node.id} knows no member of this name.</p>
+        <p>{picture.node.id} has no record of a member with this name.</p>
         <p>
           <a href="#/members">All members</a>
         </p>
       </section>
     );
+  const isGone = row.status === 'failed' || row.status === 'left';
+  const age = formatShortDuration(picture.now - row.since);
   const tags = Object.entries(row.tags).sort(([a], [b]) => (a < b ? -1 : 1));
   const endpoints = tags.filter(([tag]) => tag.startsWith('ep.'));
   const others = tags.filter(([tag]) => !tag.startsWith('ep.'));
@@ -41,9 +44,9 @@ export function MemberView(): JSX.Element | null {
         <div>
           <dt>State</dt>
           <dd>
-            <span class={`state ${row.status}`}>{row.status}</span>
+            <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
           </dd>
-          <dd class="note">known for {ageText(picture.now - row.since)}</dd>
+          <dd class="note">{isGone ? `last contact ${age} ago` : `in the cluster for ${age}`}</dd>
         </div>
         <div>
           <dt>Role</dt>
@@ -56,12 +59,12 @@ export function MemberView(): JSX.Element | null {
           <dd class="note">of {countText(picture.map?.shardCount ?? 0)}</dd>
         </div>
         <div>
-          <dt>Address of gossip</dt>
+          <dt>Gossip address</dt>
           <dd class="small">{row.address}</dd>
           <dd class="note">{row.service === '' ? 'no service' : `service ${row.service}`}</dd>
         </div>
       </dl>
-      <PresentAlone what="What it says and what others say of it are shown" />
+      <PresentAlone what="The status reports below" />
       <div class="columns even">
         <OwnWords name={row.name} />
         <OthersWords name={row.name} picture={picture} />

@@ -2,8 +2,17 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { factsOfTags } from '../../../model/verdict.ts';
-import { type Column, filtered, isOfVitals, type MemberRow, rowsOf, sorted } from '../view/member-rows.ts';
-import { ageText, countText, msText } from '../view/times.ts';
+import {
+  type Column,
+  displayedStatus,
+  filtered,
+  isOfVitals,
+  type MemberRow,
+  rowsOf,
+  sorted,
+} from '../view/member-rows.ts';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { useKnown, usePlace } from './hooks.ts';
 import { PresentAlone } from './present-alone.tsx';
@@ -19,12 +28,12 @@ const TITLES: readonly (readonly [column: Column, title: string])[] = [
   ['shards', 'Shards'],
   ['lease', 'Lease age'],
   ['delay', 'Loop delay'],
-  ['room', 'Disk room'],
+  ['room', 'Free disk'],
   ['version', 'Version'],
   ['zone', 'Zone'],
   ['service', 'Service'],
   ['address', 'Address'],
-  ['since', 'Known for'],
+  ['since', 'Age'],
 ];
 
 export function MembersView(): JSX.Element | null {
@@ -49,7 +58,7 @@ export function MembersView(): JSX.Element | null {
         <h1 id="members">Members</h1>
         <p class="quiet" role="status">
           {rows.length === all.length
-            ? `${countText(all.length)} known`
+            ? `${countText(all.length)} total`
             : `${countText(rows.length)} of ${countText(all.length)}`}
         </p>
       </div>
@@ -64,13 +73,13 @@ export function MembersView(): JSX.Element | null {
           spellcheck={false}
           onInput={({ currentTarget }) => goTo({ find: currentTarget.value, by })}
         />
-        <output class="quiet">Words must all fit. The address of this page keeps the filter.</output>
+        <output class="quiet">Rows must match every term. The filter is saved in the URL.</output>
       </div>
-      <PresentAlone what="Lease age, loop delay, disk room and version are shown" />
+      <PresentAlone what="The lease age, loop delay, free disk and version columns" />
       {isOfVitals(column) && !isFew && (
         <p class="present" role="status">
-          Only members that were in sight have been asked. To sort all by this column, filter for {VITALS_NAMES_MAX} or
-          fewer.
+          This column is loaded only for visible rows. To sort by it, filter the table down to {VITALS_NAMES_MAX} rows
+          or fewer.
         </p>
       )}
       <Rows
@@ -119,7 +128,10 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
   const unknown = vitals === undefined ? '…' : DASH;
   return (
     <>
-      <div class={vitals?.holdsLease === false ? 'lease failed' : 'lease'} role="cell">
+      <div
+        class={vitals?.holdsLease === false && displayedStatus(row) !== 'drained' ? 'lease failed' : 'lease'}
+        role="cell"
+      >
         {vitals ? leaseText(vitals) : unknown}
       </div>
       <div class={ailment === 'loop' ? 'delay failed' : 'delay'} role="cell">
@@ -139,7 +151,7 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
 function KeptCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return useMemo(
     () => <Cells row={row} vitals={vitals} now={now} />,
-    [...Object.values(row), vitals, ageText(now - row.since)],
+    [...Object.values(row), vitals, formatShortDuration(now - row.since)],
   );
 }
 
@@ -150,7 +162,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
         <a href={`#/member/${encodeURIComponent(row.name)}`}>{row.name}</a>
       </div>
       <div class="status" role="cell">
-        <span class={`state ${row.status}`}>{row.status}</span>
+        <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
       </div>
       <div class="role" role="cell">
         {row.role}
@@ -169,7 +181,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
         {row.address}
       </div>
       <div class="since" role="cell">
-        {ageText(now - row.since)}
+        {formatShortDuration(now - row.since)}
       </div>
     </>
   );

@@ -3,9 +3,11 @@ import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
 import { type ClusterFacts, findingsOf, type Finding, spareVoters } from '../../../model/verdict.ts';
 import { factsOf, type Picture } from '../view/picture.ts';
-import { ageText, countText } from '../view/times.ts';
+import { isGossipOnly, isLeaderless } from '../view/outage.ts';
+import { countText, formatExpiry } from '../view/times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { Fact } from './fact.tsx';
+import { Advice } from './finding.tsx';
 import { useKnown, useSinceHeard } from './hooks.ts';
 import { newestHappenings } from './store.ts';
 import { ShardsPanel } from './shards-panel.tsx';
@@ -13,12 +15,12 @@ import { Timeline } from './timeline.tsx';
 import { useVitals } from './use-vitals.ts';
 
 export function Overview(): JSX.Element | null {
-  const { picture } = useKnown();
+  const { picture, broken } = useKnown();
   if (picture === undefined) return null;
   const facts = factsOf(picture);
   return (
     <>
-      <Verdict facts={facts} />
+      {broken === undefined ? <Verdict facts={facts} /> : <UnknownHealth node={picture.node.id} />}
       <Facts picture={picture} facts={facts} />
       <div class="columns">
         <ShardsPanel picture={picture} />
@@ -32,10 +34,10 @@ const RECENT_MS = 15_000;
 const RECENT_MAX = 3;
 
 const WORDS: Readonly<Record<Finding['severity'], string>> = {
-  fault: 'Trouble',
+  fault: 'Critical',
   warning: 'Warning',
-  notice: 'Note',
-  well: 'All is well',
+  notice: 'Notice',
+  well: 'Healthy',
 };
 
 function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
@@ -61,6 +63,16 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
   );
 }
 
+/** Replaces the verdict while the page is disconnected, because the last verdict may no longer be true. */
+function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
+  return (
+    <section class="verdict unknown" aria-labelledby="verdict">
+      <p class="word">Unknown</p>
+      <h1 id="verdict">The health of the cluster is unknown, because this page is not connected to {node}.</h1>
+    </section>
+  );
+}
+
 /** A new leader or map is there before gossip is sure who has died: the reader learns of it at once. */
 function Recent(): JSX.Element | null {
   const { past, heardAt, picture, lookingAt } = useKnown();
@@ -79,61 +91,57 @@ function Recent(): JSX.Element | null {
   );
 }
 
-function Advice({ finding: { advice, forMs } }: { readonly finding: Finding }): JSX.Element {
-  const { heardAt } = useKnown();
-  const age = useSinceHeard(heardAt);
-  // A name in the command may contain the separator, too.
-  const [text, command] = advice.split(/: (funkctl .*)/s);
-  return (
-    <span class="advice">
-      {forMs !== undefined && <span class="since">For {ageText(forMs + age)}. </span>}
-      {text}
-      {command !== undefined && (
-        <>
-          : <code>{command}</code>
-        </>
-      )}
-    </span>
-  );
-}
-
 function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: ClusterFacts }): JSX.Element {
   const { node, map } = picture;
   const alive = facts.members.filter(({ status }) => status === 'alive').length;
   const failed = facts.members.filter(({ status }) => status === 'failed').length;
   const spare = spareVoters(facts);
-  const served = (map?.shardCount ?? 0) - facts.unserved;
+  const leaderless = isLeaderless(picture);
+  const liveMembers = (
+    <Fact name="Live members" note={failed === 0 ? 'none failed' : `${failed} failed`}>
+      <a href="#/members">{countText(alive)}</a>
+    </Fact>
+  );
+  if (isGossipOnly(picture))
+    return (
+      <dl class="facts">
+        {liveMembers}
+        <AskedFacts picture={picture} />
+      </dl>
+    );
   return (
     <dl class="facts">
-      <Fact name="Leader" note={`term ${node.term}`}>
+      <Fact name="Leader" note={`term ${node.term}`} isBad={leaderless}>
         {node.leader === '' ? 'none' : <a href={`#/member/${encodeURIComponent(node.leader)}`}>{node.leader}</a>}
       </Fact>
-      <Fact name="Voters" note={spare < 0 ? 'no majority' : `${spare === 0 ? 'none' : spare} may be lost`}>
+      <Fact name="Voters" note={formatTolerance(spare)} isBad={spare < 0}>
         {node.voters.length}
       </Fact>
-      <Fact name="Members alive" note={failed === 0 ? 'none has failed' : `${failed} failed`}>
-        <a href="#/members">{countText(alive)}</a>
-      </Fact>
-      <Fact
-        name="Shards"
-        note={
-          facts.pauses !== undefined && facts.pauses.length > 0
-            ? 'moves are paused'
-            : node.isMoving
-              ? 'moves under way'
-              : facts.unserved > 0
-                ? `${countText(served)} have a live owner`
-                : 'none moves'
-        }
-      >
+      {liveMembers}
+      <Fact name="Shards" note={describeShards(picture, facts)} isBad={leaderless || facts.unserved > 0}>
         {map === undefined ? 'none yet' : countText(map.shardCount)}
       </Fact>
-      <Fact name="Restart permit" note={node.permit === null ? 'nobody restarts' : `held by ${node.permit.holder}`}>
-        {node.permit?.node ?? 'free'}
+      <Fact
+        name="Restart permit"
+        note={node.permit === null ? 'no restart in progress' : `held by ${node.permit.holder}`}
+      >
+        {node.permit?.node ?? 'not held'}
       </Fact>
       <AskedFacts picture={picture} />
     </dl>
   );
+}
+
+function describeShards(picture: Picture, { unserved, pauses = [], isMoving }: ClusterFacts): string {
+  if (isLeaderless(picture)) return 'not served';
+  if (unserved > 0) return `${countText(unserved)} without a live owner`;
+  if (pauses.length > 0) return 'moves are paused';
+  return isMoving ? 'moves in progress' : 'no moves in progress';
+}
+
+function formatTolerance(spare: number): string {
+  if (spare < 0) return 'no quorum';
+  return spare === 0 ? 'no fault tolerance' : `tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}`;
 }
 
 const VITALS_MS = 60_000;
@@ -158,8 +166,11 @@ function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Pi
       >
         {versions.join(', ')}
       </Fact>
-      <Fact name="Certificates" note={next === null ? 'not encrypted' : `${next.name} ends first`}>
-        {next === null ? 'none' : ageText(next.leftMs)}
+      <Fact
+        name={next === null ? 'TLS' : 'Next certificate expiry'}
+        note={next === null ? 'traffic is not encrypted' : `on ${next.name}`}
+      >
+        {next === null ? 'off' : formatExpiry(next.leftMs)}
       </Fact>
     </>
   );

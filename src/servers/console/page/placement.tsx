@@ -15,7 +15,8 @@ import {
   spanText,
   unpinAction,
 } from '../view/placement-actions.ts';
-import { countText, leftText } from '../view/times.ts';
+import { formatDuration } from '../../../model/text/durations.ts';
+import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useMay } from './action-button.tsx';
 import { useKnown, useSinceHeard } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
@@ -36,10 +37,12 @@ export function PlacementView(): JSX.Element | null {
   const { settings } = picture.node;
   return (
     <section class="panel parts" aria-labelledby="placement">
-      <h1 id="placement">Where shards go</h1>
+      <h1 id="placement">Shard placement</h1>
       <Pauses picture={picture} />
       {settings === null ? (
-        <p class="quiet">{picture.node.id} keeps no settings of the shards. A voter shows them.</p>
+        <p class="quiet">
+          {picture.node.id} does not store the shard settings. Open the console on a voter to see them.
+        </p>
       ) : (
         <>
           <Pins picture={picture} settings={settings} />
@@ -80,17 +83,17 @@ function Pauses({ picture: { node, now } }: { readonly picture: Picture }): JSX.
       title="Moves"
       text={
         node.pauses.length === 0
-          ? 'Shards and votes move as needed. A pause keeps them where they are, such as during a repair of the network; only what must move does.'
-          : 'Voluntary moves are paused. Shards of nodes that die or are drained still move.'
+          ? 'Shard moves and voter changes happen automatically. You can pause all but the essential ones, for example during network maintenance.'
+          : 'Voluntary moves are paused. Shards still move off nodes that fail or are drained.'
       }
     >
       {node.pauses.length > 0 && (
-        <List heads={['Paused by', 'Reason', 'Ends in']}>
+        <List heads={['Paused by', 'Reason', 'Expires in']}>
           {node.pauses.map((pause) => (
             <tr key={pause.holder}>
               <th scope="row">{pause.holder}</th>
               <td>{pause.reason}</td>
-              <td>{leftText(pause.endsAt - now - age)}</td>
+              <td>{formatDuration(pause.endsAt - now - age)}</td>
               <ActionCell action={resumeAction(pause.holder)} />
             </tr>
           ))}
@@ -102,7 +105,7 @@ function Pauses({ picture: { node, now } }: { readonly picture: Picture }): JSX.
           <input value={reason} placeholder="new switch in rack 2" maxLength={200} onInput={typed(setReason)} />
         </label>
         <label>
-          For
+          Duration
           <select value={time} onChange={({ currentTarget }) => setTime(currentTarget.value)}>
             {Object.keys(TIMES).map((one) => (
               <option key={one}>{one}</option>
@@ -125,7 +128,7 @@ function Count({ picture: { map } }: { readonly picture: Picture }): JSX.Element
     return (
       <Part
         title="Number of shards"
-        text={`The number changes from ${countText(shardCount)} to ${countText(nextShardCount)}. Until you finish, the old and the new shards both have owners.`}
+        text={`The cluster is resizing from ${countText(shardCount)} to ${countText(nextShardCount)} shards. Both sets of shards have owners until you finish the resize.`}
       >
         <Form>
           <ActionButton action={endResizeAction('done', nextShardCount)} />
@@ -134,14 +137,14 @@ function Count({ picture: { map } }: { readonly picture: Picture }): JSX.Element
       </Part>
     );
   return (
-    <Part title="Number of shards" text={`There are ${countText(shardCount)} shards.`}>
+    <Part title="Number of shards" text={`The cluster has ${countText(shardCount)} shards.`}>
       <Form>
         <label>
-          New number
+          New shard count
           <input inputMode="numeric" value={text} placeholder={String(shardCount * 2)} onInput={typed(setText)} />
         </label>
         <ActionButton action={resizeAction(count)} isDisabled={!isFit} />
-        {text !== '' && !isFit && <Wrong text={`Another whole number from 1 to ${countText(SHARDS_MAX)}.`} />}
+        {text !== '' && !isFit && <Wrong text={`Enter a different whole number from 1 to ${countText(SHARDS_MAX)}.`} />}
       </Form>
     </Part>
   );
@@ -161,7 +164,7 @@ function Pins({ picture, settings: { pins } }: SettingsProps & { readonly pictur
   return (
     <Part
       title="Pinned shards"
-      text={pins.length === 0 ? 'Every shard may be on any node.' : 'These shards are kept on a node.'}
+      text={pins.length === 0 ? 'No shards are pinned to a node.' : 'These shards are pinned to a specific node.'}
     >
       {pins.length > 0 && (
         <List heads={['Shards', 'Node']}>
@@ -193,7 +196,7 @@ function Pins({ picture, settings: { pins } }: SettingsProps & { readonly pictur
           isDisabled={span === undefined || !isKnown}
         />
         {text !== '' && span === undefined && (
-          <Wrong text={`A shard or a range, from 0 to ${countText(map.shardCount - 1)}.`} />
+          <Wrong text={`Enter a shard number or a range from 0 to ${countText(map.shardCount - 1)}.`} />
         )}
         {span !== undefined && node !== '' && !isKnown && <Wrong text="There is no such node." />}
       </Form>
@@ -208,8 +211,10 @@ function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Elemen
       title="Weights"
       text={
         <>
-          {isEven ? 'Each node has the share that it was started with.' : 'The share of these nodes is set.'} To change
-          one, open its page among the <a href="#/members">members</a>.
+          {isEven
+            ? 'All nodes use the weight that they were started with.'
+            : 'The weights of these nodes are overridden.'}{' '}
+          To change a weight, select the node under <a href="#/members">Members</a>.
         </>
       }
     >
@@ -225,7 +230,7 @@ function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Elemen
           {excluded.map((node) => (
             <tr key={`without ${node}`}>
               <th scope="row">{node}</th>
-              <td>gets no shards</td>
+              <td>excluded (receives no shards)</td>
               <ActionCell action={includeAction(node)} />
             </tr>
           ))}

@@ -7,7 +7,7 @@ export function PresentAlone({ what }: { readonly what: string }): JSX.Element |
   if (lookingAt === undefined) return null;
   return (
     <p class="present" role="status">
-      {what} as they are now: the page does not keep how they were.
+      {what} show the current state, because the console does not record their history.
     </p>
   );
 }

@@ -16,7 +16,7 @@ import { PresentAlone } from './present-alone.tsx';
 const ASK_MS = 2_000;
 /** Rates are of so many answers: routers report once a second, so those of two would jump. */
 const SAMPLES_MAX = 6;
-const HEADS = ['To', 'Service', 'Each second', 'Requests', 'Waits', 'Mean wait', 'Sent again', 'Errors'];
+const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mean wait', 'Retries', 'Errors'];
 
 export function RoutingView(): JSX.Element | null {
   const { picture } = useKnown();
@@ -47,7 +47,7 @@ export function RoutingView(): JSX.Element | null {
           </select>
         </div>
       </div>
-      <PresentAlone what="Counts are shown" />
+      <PresentAlone what="Request statistics" />
       <Flows key={from} from={from} />
     </section>
   );
@@ -64,26 +64,26 @@ function Flows({ from }: { readonly from: string }): JSX.Element {
     },
     { inputs: [], everyMs: ASK_MS },
   );
-  if (problem !== undefined) return <p class="failed">No counts: {problem}.</p>;
-  if (answer === undefined) return <p class="quiet">Asking {from} …</p>;
+  if (problem !== undefined) return <p class="failed">Failed to load the request statistics: {problem}.</p>;
+  if (answer === undefined) return <p class="quiet">Loading…</p>;
   const { stats, flows } = answer;
-  if (flows.length === 0) return <p class="quiet">No router of an application has reported a request to {from}.</p>;
+  if (flows.length === 0) return <p class="quiet">No requests have been routed through {from}.</p>;
   const { waiting, waits, retries, refusals } = stats;
   const most = Math.max(1, ...flows.map(({ perSecond = 0 }) => perSecond));
   return (
     <>
       <dl class="facts">
-        <Fact name="Waiting now" note="for an owner of their shard">
+        <Fact name="Waiting now" note="for a shard owner">
           {countText(waiting)}
         </Fact>
-        <Fact name="Mean wait" note={`of ${countText(waits.count)} waits`}>
+        <Fact name="Mean wait" note={`across ${countText(waits.count)} waits`}>
           {meanText(1_000 * waits.sum, waits.count)}
         </Fact>
-        <Fact name="Sent again" note="since the node started">
+        <Fact name="Retries" note="since the node started">
           {countText(retries)}
         </Fact>
         <Fact
-          name="Refused"
+          name="Rejected"
           note={refusals.map(({ reason, count }) => `${reason} ${countText(count)}`).join(', ') || 'none'}
         >
           {countText(refusals.reduce((sum, { count }) => sum + count, 0))}
@@ -106,7 +106,7 @@ function FlowRow({ flow, most }: { readonly flow: Flow; readonly most: number })
       <th scope="row">{destination}</th>
       <td>{service}</td>
       <td>
-        <meter min={0} max={most} value={perSecond ?? 0} aria-label={`to ${destination}`} />{' '}
+        <meter min={0} max={most} value={perSecond ?? 0} aria-label={`Request rate to ${destination}`} />{' '}
         {perSecond?.toFixed(1) ?? '…'}
       </td>
       <td>{countText(count)}</td>
@@ -115,7 +115,7 @@ function FlowRow({ flow, most }: { readonly flow: Flow; readonly most: number })
       <td>{countText(retries)}</td>
       <td class={errorsPerSecond > 0 ? 'failed' : undefined}>
         {countText(errors)}
-        {errors > 0 && ` (${errorsPerSecond > 0 ? `${errorsPerSecond.toFixed(1)} a second, ` : ''}last: ${lastError})`}
+        {errors > 0 && ` (${errorsPerSecond > 0 ? `${errorsPerSecond.toFixed(1)}/s, ` : ''}latest: ${lastError})`}
       </td>
     </tr>
   );

@@ -1,7 +1,8 @@
 /** What a member says of itself, beside what others say of it. Each is asked by the node of the page. */
 import type { JSX } from 'preact';
 import type { Picture } from '../view/picture.ts';
-import { ageText, countText } from '../view/times.ts';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import { countText, formatExpiry } from '../view/times.ts';
 import { type Asked, useAsked } from './asked.ts';
 import { ask } from './calls.ts';
 
@@ -33,11 +34,11 @@ export function OwnWords({ name }: { readonly name: string }): JSX.Element {
   );
   return (
     <div>
-      <h2>What it says of itself</h2>
+      <h2>Reported by this member</h2>
       {problem !== undefined ? (
-        <p class="failed">It does not say anything: {problem}</p>
+        <p class="failed">Failed to load its status: {problem}</p>
       ) : answer === undefined ? (
-        <p class="quiet">Asking it …</p>
+        <p class="quiet">Loading…</p>
       ) : (
         <table class="pairs">
           <tbody>
@@ -57,16 +58,18 @@ export function OwnWords({ name }: { readonly name: string }): JSX.Element {
 function linesOf(status: Status): readonly (readonly [title: string, text: string])[] {
   const { room, ailment, certificateEndsInMs: certificateMs } = status;
   return [
-    ['State', `${status.state} for ${ageText(status.stateForMs)}`],
+    ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
     ['Role', `${status.role}, term ${status.term}`],
     ['Leader', status.leaderId || 'none'],
-    ['Lease', status.holdsLease ? 'held: it may serve shards' : 'none: it serves no shards'],
+    ['Lease', status.holdsLease ? 'held' : 'none (cannot serve shards)'],
     ['Shards', countText(status.shardsOwned)],
-    ['Log applied', `up to ${countText(status.appliedIndex)}`],
-    ['Loop delay', `${status.loopDelayMs.toFixed(1)} ms, 99 of 100`],
-    ['Disk', room === 'enough' || room === '' ? 'has room' : `room is ${room}`],
-    ...(ailment === '' ? [] : [['Trouble', ailment === 'disk' ? 'writes hang' : 'the machine is overloaded'] as const]),
-    ...(certificateMs === 0 ? [] : [['Certificate', `ends in ${ageText(certificateMs)}`] as const]),
+    ['Applied log index', countText(status.appliedIndex)],
+    ['Event loop delay (p99)', `${status.loopDelayMs.toFixed(1)} ms`],
+    ['Disk space', room === 'enough' || room === '' ? 'sufficient' : room],
+    ...(ailment === ''
+      ? []
+      : [['Problem', ailment === 'disk' ? 'disk writes are stalling' : 'the machine is overloaded'] as const]),
+    ...(certificateMs === 0 ? [] : [['Certificate expiry', formatExpiry(certificateMs)] as const]),
     ['Version', status.version || 'older than 0.2.0'],
   ];
 }
@@ -124,17 +127,17 @@ export function OthersWords({ name, picture }: { readonly name: string; readonly
   );
   return (
     <div>
-      <h2>What others say of it</h2>
+      <h2>Seen by other members</h2>
       {witnesses.length === 0 ? (
-        <p class="quiet">No other node answers.</p>
+        <p class="quiet">No other nodes are available.</p>
       ) : (
         <table class="list">
           <thead>
             <tr>
               <th scope="col">Node</th>
               <th scope="col">State</th>
-              <th scope="col">Heard</th>
-              <th scope="col">Round trip</th>
+              <th scope="col">Last contact</th>
+              <th scope="col">Estimated RTT</th>
             </tr>
           </thead>
           <tbody>
@@ -144,16 +147,16 @@ export function OthersWords({ name, picture }: { readonly name: string; readonly
                 {witness.problem === undefined ? (
                   <>
                     <td>
-                      <span class={`state ${witness.state ?? ''}`}>{witness.state || 'not known'}</span>
+                      <span class={`state ${witness.state ?? ''}`}>{witness.state || 'unknown'}</span>
                     </td>
-                    <td>{witness.heardMsAgo < 0 ? 'never' : `${ageText(witness.heardMsAgo)} ago`}</td>
+                    <td>{witness.heardMsAgo < 0 ? 'never' : `${formatShortDuration(witness.heardMsAgo)} ago`}</td>
                   </>
                 ) : (
                   <td colSpan={2} class="failed">
                     {witness.problem}
                   </td>
                 )}
-                <td>{witness.seconds === undefined ? 'not known' : `${(witness.seconds * 1_000).toFixed(2)} ms`}</td>
+                <td>{witness.seconds === undefined ? 'unknown' : `${(witness.seconds * 1_000).toFixed(2)} ms`}</td>
               </tr>
             ))}
           </tbody>

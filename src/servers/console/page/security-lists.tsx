@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
 import type { Picture } from '../view/picture.ts';
-import { ageText } from '../view/times.ts';
+import { formatExpiry } from '../view/times.ts';
 import { type Asked, useAsked } from './asked.ts';
 import { ask } from './calls.ts';
 import { PlainTable } from './plain-table.tsx';
@@ -27,11 +27,12 @@ export function ToldList({ title, asked, heads, children }: ToldListProps): JSX.
     <>
       <div class="head below">
         <h2>{title}</h2>
-        <button type="button" class="action small" aria-label={`${title}: read again`} onClick={again}>
-          Read again
+        <button type="button" class="action small" aria-label={`Refresh: ${title}`} onClick={again}>
+          Refresh
         </button>
       </div>
       {problem !== undefined && <p role="alert">{problem}</p>}
+      {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
       {answer?.length === 0 && <p class="quiet">None.</p>}
       {answer !== undefined && answer.length > 0 && <PlainTable heads={heads}>{children}</PlainTable>}
     </>
@@ -66,7 +67,7 @@ export function UserList(): JSX.Element {
     <ToldList
       title="Users"
       asked={{ ...asked, answer: asked.answer?.users }}
-      heads={['Name', 'Right', 'Keys of the store', 'Password']}
+      heads={['Name', 'Permission', 'Key access', 'Password']}
     >
       {users.map((user) => (
         <tr key={user.name}>
@@ -114,13 +115,13 @@ export function CertificateList({ picture }: { readonly picture: Picture }): JSX
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
   }, ONCE);
   return (
-    <ToldList title="Certificates of the voters" asked={asked} heads={['Node', 'Ends in', 'Renewal']}>
+    <ToldList title="Voter certificates" asked={asked} heads={['Node', 'Expires', 'Renewal']}>
       {asked.answer?.map(({ name, endsInMs, isOverdue, problem }) => (
         <tr key={name}>
           <th scope="row">{name}</th>
-          <td>{problem === undefined ? ageText(endsInMs) : 'not known'}</td>
+          <td>{problem === undefined ? formatExpiry(endsInMs) : 'unknown'}</td>
           <td class={isOverdue || problem !== undefined ? 'failed' : ''}>
-            {problem ?? (isOverdue ? 'it is not renewed: see the log of the node' : 'by itself')}
+            {problem ?? (isOverdue ? "overdue; see the node's log" : 'automatic')}
           </td>
         </tr>
       ))}

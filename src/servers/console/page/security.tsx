@@ -1,7 +1,8 @@
 /** Who may do what: the reader, the tokens that can be used, and who has asked for what. */
 import type { JSX } from 'preact';
 import type { Action } from '../view/actions.ts';
-import { ageText } from '../view/times.ts';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import { formatExpiry } from '../view/times.ts';
 import { ActionCell, useMay } from './action-button.tsx';
 import { useAsked } from './asked.ts';
 import { ask } from './calls.ts';
@@ -18,35 +19,36 @@ export function SecurityView(): JSX.Element | null {
   return (
     <section class="panel" aria-labelledby="security">
       <h1 id="security">Security</h1>
-      <PresentAlone what="Rights, tokens and calls are shown" />
+      <PresentAlone what="Permissions, tokens and the audit log" />
       <dl class="facts">
         <div>
-          <dt>You are</dt>
-          <dd>{caller.user === '' ? 'nobody in particular' : caller.user}</dd>
-          <dd class="note">{caller.isEnforced ? 'callers need rights' : 'nobody needs a credential'}</dd>
+          <dt>User</dt>
+          <dd>{caller.user === '' ? 'anonymous' : caller.user}</dd>
+          <dd class="note">{caller.isEnforced ? 'authentication is enabled' : 'authentication is disabled'}</dd>
         </div>
         <div>
-          <dt>You may</dt>
-          <dd>{caller.rights.length === 0 ? 'nothing' : caller.rights.join(', ')}</dd>
-          <dd class="note">from this browser</dd>
+          <dt>Permissions</dt>
+          <dd>{caller.rights.length === 0 ? 'none' : caller.rights.join(', ')}</dd>
+          <dd class="note">in this browser</dd>
         </div>
         <div>
-          <dt>Certificate of {id}</dt>
-          <dd>{certificate === null ? 'none' : `ends in ${ageText(certificate.endsAt - picture.wall)}`}</dd>
+          <dt>Certificate expiry on {id}</dt>
+          <dd>{certificate === null ? 'no certificate' : formatExpiry(certificate.endsAt - picture.wall)}</dd>
           <dd class="note">
             {certificate === null
               ? 'connections are not encrypted'
               : certificate.isOverdue
-                ? 'it is not renewed: see the log of the node'
-                : 'it is renewed by itself'}
+                ? "renewal is overdue; see the node's log"
+                : 'renewed automatically'}
           </dd>
         </div>
       </dl>
       {caller.why !== '' && <p class="why">{caller.why}.</p>}
       {!caller.isEnforced && (
         <p class="why">
-          Everybody who reaches the ports of this cluster may read and change it. <code>--secure</code> makes a cluster
-          that asks for credentials; one that runs already is secured node by node, as the manual says under Security.
+          Anyone who can reach this cluster's ports can read and change it. To require credentials, use{' '}
+          <code>--secure</code>. The Security page of the manual explains how to secure a running cluster, one node at a
+          time.
         </p>
       )}
       {isAdmin && <UserList />}
@@ -54,7 +56,7 @@ export function SecurityView(): JSX.Element | null {
       {isAdmin && certificate !== null && <CertificateList picture={picture} />}
       {isAdmin && <Audit />}
       {caller.isEnforced && !isAdmin && (
-        <p class="why">Users, tokens and refused calls are shown to users with the right admin.</p>
+        <p class="why">Viewing users, tokens and the audit log requires the admin permission.</p>
       )}
     </section>
   );
@@ -72,7 +74,7 @@ function revokeAction({ id }: Token): Action {
   return {
     name: 'Revoke',
     right: 'admin',
-    text: `Nobody can join or log in by the token ${id} any more. Who has a certificate by it keeps that.`,
+    text: `Revokes token ${id}, so that it can no longer be used to join or log in. Certificates that were already issued with it remain valid.`,
     command: `funkctl token revoke ${shellOperand(id)}`,
     method: 'funk.v1.Security/RevokeTokens',
     request: { id },
@@ -85,17 +87,17 @@ function Tokens(): JSX.Element {
     () => ask<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
     { ...ONCE, inputs: [performed] },
   );
-  const heads = ['ID', 'For', 'Ends in', ...(useMay('admin') ? ['Action'] : [])];
+  const heads = ['ID', 'Issued for', 'Expires', ...(useMay('admin') ? ['Action'] : [])];
   return (
-    <ToldList title="Tokens that can be used" asked={asked} heads={heads}>
+    <ToldList title="Active tokens" asked={asked} heads={heads}>
       {asked.answer?.map((token) => (
         <tr key={token.id}>
           <th scope="row">{token.id}</th>
           <td>
-            {token.user === '' ? `nodes up to ${token.nodeRole}` : token.user}
-            {token.isForOneUse && ', once'}
+            {token.user === '' ? `joining nodes (highest role: ${token.nodeRole})` : token.user}
+            {token.isForOneUse && ', single-use'}
           </td>
-          <td>{ageText(token.endsInMs)}</td>
+          <td>{formatExpiry(token.endsInMs)}</td>
           <ActionCell action={revokeAction(token)} />
         </tr>
       ))}
@@ -119,10 +121,10 @@ function Audit(): JSX.Element {
   );
   const entries = [...(asked.answer ?? [])].reverse();
   return (
-    <ToldList title="Changes and refused calls at this node" asked={asked} heads={['Ago', 'Who', 'Call', 'Outcome']}>
+    <ToldList title="Audit log of this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
-          <td class="rate">{ageText(ageMs)}</td>
+          <td class="rate">{formatShortDuration(ageMs)} ago</td>
           <td>{user || nodeId || address}</td>
           <td>{method}</td>
           <td class={outcome === 'allowed' ? 'outcome' : 'outcome failed'}>{outcome}</td>

@@ -12,7 +12,7 @@ export function ServicesView(): JSX.Element | null {
   return (
     <section class="panel" aria-labelledby="services">
       <h1 id="services">Services</h1>
-      <PlainTable heads={['Service', 'Alive', 'Zones', 'Endpoints']}>
+      <PlainTable heads={['Service', 'Live members', 'Zones', 'Endpoints']}>
         {services.map((service) => (
           <ServiceRow key={service.name} service={service} />
         ))}
@@ -28,7 +28,7 @@ function ServiceRow({ service: { name, alive, known, zones, endpoints } }: { rea
         <a href={`#/members?find=${encodeURIComponent(`service:${name}`)}`}>{name === '' ? 'none' : name}</a>
       </th>
       <td>{alive === known ? alive : `${alive} of ${known}`}</td>
-      <td>{zones.map(([zone, count]) => `${count} in ${zone === '' ? 'no zone' : zone}`).join(', ')}</td>
+      <td>{zones.map(([zone, count]) => `${zone === '' ? 'no zone' : zone} (${count})`).join(', ')}</td>
       <td>{endpoints.join(', ')}</td>
     </tr>
   );

@@ -1,7 +1,7 @@
 /** One cell for each shard. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Colours } from '../view/colours.ts';
+import { type Colours, unservedColor } from '../view/colours.ts';
 import { type ShardPicture, shardAt } from '../view/picture.ts';
 import { countText } from '../view/times.ts';
 import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
@@ -10,6 +10,8 @@ interface CanvasProps {
   readonly map: ShardPicture;
   /** Per owner: what its shards are coloured by. */
   readonly groups: readonly string[];
+  /** For each owner, whether its shards are drawn in gray because they are not known to be served. */
+  readonly grayed: readonly boolean[];
   /** The others are drawn pale. */
   readonly lit: string | undefined;
   readonly marked: number | undefined;
@@ -30,23 +32,23 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
   const lit = props.lit ?? (pointed === undefined ? undefined : props.groups[map.ownerOf[pointed] ?? 0]);
   useEffect(() => {
     if (canvas.current !== null && width > 0) draw(canvas.current, grid, { ...props, lit });
-  }, [width, map, lit, props.marked, props.moved, props.groups.join()]);
+  }, [width, map, lit, props.marked, props.moved, props.groups.join(), props.grayed.join()]);
   const found = pointed === undefined ? undefined : shardAt(map, pointed);
   return (
     <div class="grid">
       <canvas
         ref={canvas}
         role="img"
-        aria-label={`${map.shardCount} shards, coloured by their owners; the list below has their numbers`}
+        aria-label={`Map of ${map.shardCount} shards. The list below gives the shard counts.`}
         onMouseMove={({ offsetX: x, offsetY: y }) => setPointed(shardUnder(grid, { x, y }, map.shardCount))}
         onMouseLeave={() => setPointed(undefined)}
       />
       <p class="under quiet" aria-hidden="true">
         {found === undefined
           ? props.moved.length === 0
-            ? 'Point at a shard to see whose it is.'
-            : `${countText(props.moved.length)} ${props.moved.length === 1 ? 'shard has' : 'shards have'} just moved: drawn low.`
-          : `Shard ${found.shard}: ${found.owner}, epoch ${found.epoch}`}
+            ? 'Hover over a shard to see its owner.'
+            : `Half-height cells mark recently moved shards (${countText(props.moved.length)}).`
+          : `Shard ${found.shard}: owned by ${found.owner}, epoch ${found.epoch}`}
       </p>
     </div>
   );
@@ -69,7 +71,7 @@ function useWidth(canvas: { readonly current: HTMLCanvasElement | null }): numbe
 function draw(
   canvas: HTMLCanvasElement,
   grid: ShardGrid,
-  { map, groups, lit, marked, moved, colours }: CanvasProps,
+  { map, groups, grayed, lit, marked, moved, colours }: CanvasProps,
 ): void {
   const { columns, rows, cell, gap } = grid;
   const scale = Math.max(1, Math.round(devicePixelRatio));
@@ -80,7 +82,12 @@ function draw(
   canvas.style.height = `${height}px`;
   const context = canvas.getContext('2d');
   if (context === null) return;
-  const inks = inksOf(groups.map((group) => colours.of(group, lit === undefined || lit === group ? 1 : PALE)));
+  const inks = inksOf(
+    groups.map((group, owner) => {
+      const opacity = lit === undefined || lit === group ? 1 : PALE;
+      return grayed[owner] === true ? unservedColor(owner, opacity) : colours.of(group, opacity);
+    }),
+  );
   context.scale(scale, scale);
   context.imageSmoothingEnabled = false;
   context.drawImage(smallPicture(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);

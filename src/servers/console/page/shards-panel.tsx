@@ -2,6 +2,8 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { shardOfString } from '../../../model/shard-functions.ts';
+import { unservedColor } from '../view/colours.ts';
+import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { movedBetween } from '../view/happenings.ts';
 import { loadsOf, type Picture, shardAt, type ShardPicture } from '../view/picture.ts';
 import { TAG_ZONE } from '../../../model/tags.ts';
@@ -23,7 +25,7 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
   const [lit, setLit] = useState<string>();
-  const { past } = useKnown();
+  const { past, broken } = useKnown();
   const { map } = picture;
   const before = past.findLast(({ picture: { wall } }) => wall <= picture.wall - MOVED_MS) ?? past[0];
   const moved = useMemo(() => movedSince(before?.picture.map, map), [before?.picture.map, map]);
@@ -31,10 +33,14 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
     return (
       <section class="panel shards">
         <h2>Shards</h2>
-        <p class="quiet">There is no shard map yet.</p>
+        <p class="quiet">
+          {isGossipOnly(picture) ? 'This node does not track the shard map.' : 'There is no shard map yet.'}
+        </p>
       </section>
     );
   const groups = groupsOf(picture, map, grouping);
+  const grayed = findUnservingOwners(picture).map((isUnserving) => isUnserving || broken !== undefined);
+  const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
   const shard = shardFor(key, map);
   const counts = new Map<string, number>();
   for (const [owner, group] of groups.entries()) counts.set(group, (counts.get(group) ?? 0) + (map.counts[owner] ?? 0));
@@ -44,7 +50,7 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
       <div class="head">
         <h2 id="shards">Shards</h2>
         <fieldset class="choice">
-          <legend>Coloured by</legend>
+          <legend>Color by</legend>
           {GROUPINGS.map((one) => (
             <label key={one}>
               <input type="radio" name="grouping" checked={grouping === one} onChange={() => setGrouping(one)} />
@@ -54,7 +60,8 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
         </fieldset>
       </div>
       <LookUp map={map} text={key} shard={shard} onInput={setKey} />
-      <ShardCanvas map={map} groups={groups} lit={lit} marked={shard} moved={moved} colours={colours} />
+      {grayed.includes(true) && <p class="unserved">{explainGray(picture, broken !== undefined)}</p>}
+      <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colours={colours} />
       <ul class="owners" aria-label={`Shards by ${grouping}`}>
         {names.slice(0, OWNERS_MAX).map(([name, count]) => (
           <li key={name}>
@@ -66,7 +73,7 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
               onFocus={() => setLit(name)}
               onBlur={() => setLit(undefined)}
             >
-              <i style={{ background: colours.of(name) }} />
+              <i style={{ background: colored.has(name) ? colours.of(name) : unservedColor(groups.indexOf(name)) }} />
               <span>{name}</span> <b>{countText(count)}</b>
             </button>
           </li>
@@ -79,6 +86,13 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
       </ul>
     </section>
   );
+}
+
+function explainGray(picture: Picture, isDisconnected: boolean): string {
+  if (isDisconnected) return 'The map may be out of date.';
+  return isLeaderless(picture)
+    ? 'No shards are served while there is no leader. The last owners are listed below.'
+    : 'Gray shards are not served, because their owner is down.';
 }
 
 function movedSince(old: ShardPicture | undefined, map: ShardPicture | undefined): readonly number[] {
@@ -95,7 +109,7 @@ function groupsOf({ members, node: { settings } }: Picture, map: ShardPicture, g
 
 function loadText(load: number): string {
   const percent = Math.round(load * 20) * 5;
-  return percent === 100 ? 'as the mean' : `${percent} % of the mean`;
+  return percent === 100 ? 'average' : `${percent}% of average`;
 }
 
 /** `#17` is the number of a shard; everything else a key. */
@@ -128,9 +142,9 @@ function LookUp({ map, text, shard, onInput }: LookUpProps): JSX.Element {
       />
       <output for="key">
         {shard === undefined ? (
-          <span class="quiet">As your service gives it to shardOfString.</span>
+          <span class="quiet">Enter the key exactly as your service passes it to shardOfString.</span>
         ) : found === undefined ? (
-          `There are shards 0 to ${map.shardCount - 1}.`
+          `Shard numbers range from 0 to ${map.shardCount - 1}.`
         ) : (
           <>
             Shard <b>{found.shard}</b>, owned by{' '}

@@ -22,7 +22,7 @@ export interface Known {
   /** Milliseconds since the picture was true, by the clock of the page, are counted from here. */
   readonly heardAt: number;
   /** Why there is no news; undefined while there is. */
-  readonly broken: { readonly reason: string; readonly isRefused: boolean } | undefined;
+  readonly broken: { readonly reason: string; readonly isRefused: boolean; readonly needsLogin: boolean } | undefined;
   /** The newest last. */
   readonly past: readonly Past[];
   /** Undefined: the present is shown. */
@@ -64,9 +64,9 @@ export class Store {
   run(): void {
     void followNode({
       onMessage: (message) => this.take(message),
-      onBreak: (reason, { isRefused }) => {
+      onBreak: (reason, { isRefused, needsLogin }) => {
         this.#breaks += 1;
-        this.#change({ broken: { reason, isRefused } });
+        this.#change({ broken: { reason, isRefused, needsLogin } });
         // A node that restarts is back at once; else the page goes on elsewhere.
         if (!isRefused && this.#breaks > 1) void this.#goOnElsewhere();
       },

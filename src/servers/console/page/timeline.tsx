@@ -40,10 +40,10 @@ export function Timeline(): JSX.Element {
   );
   return (
     <section class="panel timeline" aria-labelledby="timeline">
-      <h2 id="timeline">What happened</h2>
+      <h2 id="timeline">Timeline</h2>
       {past.length > 1 && (
         <label class="drag">
-          <span>Look back</span>
+          <span>Rewind</span>
           <input
             type="range"
             min={first}
@@ -67,7 +67,7 @@ export function Timeline(): JSX.Element {
           <output>{lookingAt === undefined ? 'now' : clockText(lookingAt)}</output>
         </label>
       )}
-      {events.length === 0 && <p class="quiet">Nothing yet.</p>}
+      {events.length === 0 && <p class="quiet">No events yet.</p>}
       <ol tabIndex={0} aria-labelledby="timeline">
         {lines}
       </ol>
@@ -105,7 +105,7 @@ function EventLine({ event, isNewDay, isPressed, onChoose }: LineProps): JSX.Ele
       {onChoose === undefined ? (
         <p>{line}</p>
       ) : (
-        <button type="button" aria-pressed={isPressed} title="show the cluster as it was then" onClick={onChoose}>
+        <button type="button" aria-pressed={isPressed} title="Show the cluster at this time" onClick={onChoose}>
           {line}
         </button>
       )}

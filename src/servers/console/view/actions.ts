@@ -1,6 +1,6 @@
 /** What an operator can do from the page: each with its plan, its words, and the command that does the same. */
 import type { ManagementRight } from '../../../model/access.ts';
-import type { MemberRow } from './member-rows.ts';
+import { displayedStatus, type MemberRow } from './member-rows.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
 export interface Action {
@@ -23,18 +23,21 @@ export interface Action {
 const PERMIT_MS = 300_000;
 
 /** `permit`: who has the permit to restart it. */
-export function actionsFor({ name, role, shards, status }: MemberRow, permit: string | undefined): readonly Action[] {
+export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
+  const { name, role, shards, status } = row;
+  // Older nodes do not announce a drain, so any node without shards may be drained.
+  const mayBeDrained = displayedStatus(row) === 'drained' || shards === 0;
   const isAlive = status === 'alive';
   const node = { nodeId: name };
   const word = shellWord(name);
   const operand = shellOperand(name);
   return [
-    ...(isAlive && shards > 0
+    ...(isAlive && !mayBeDrained
       ? [
           {
             name: 'Drain',
             right: 'operate' as const,
-            text: `All shards of ${name} move to other nodes. It gets none until it is undrained, or starts again.`,
+            text: `Moves all shards from ${name} to other nodes. It receives no shards until you undrain or restart it.`,
             command: `funkctl drain ${operand}`,
             method: 'funk.v1.Node/Drain',
             request: node,
@@ -42,12 +45,12 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
           },
         ]
       : []),
-    ...(isAlive && shards === 0 && role !== 'non-member' && role !== 'serf agent'
+    ...(isAlive && mayBeDrained && role !== 'non-member' && role !== 'serf agent'
       ? [
           {
             name: 'Undrain',
             right: 'operate' as const,
-            text: `${name} may own shards again, and gets its share, unless it was started with --no-shards.`,
+            text: `Lets ${name} receive its share of the shards again, unless it was started with --no-shards.`,
             command: `funkctl undrain ${operand}`,
             method: 'funk.v1.Node/Undrain',
             request: node,
@@ -60,7 +63,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
           {
             name: 'Step down',
             right: 'operate' as const,
-            text: `Another voter leads instead of ${name}. Shards stay where they are.`,
+            text: `Transfers leadership from ${name} to another voter. No shards move.`,
             command: 'funkctl step-down',
             method: 'funk.v1.Node/StepDown',
             request: {},
@@ -71,9 +74,9 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
       ? isAlive
         ? [
             {
-              name: 'Permit restart',
+              name: 'Acquire restart permit',
               right: 'operate' as const,
-              text: `${name} may be restarted, and no other node, until it is back: ${PERMIT_MS / 60_000} minutes at most. It is refused while the cluster could not do without this node.`,
+              text: `Reserves the restart permit for ${name} until it has restarted, for at most ${PERMIT_MS / 60_000} minutes. No other node can acquire the permit during that time. The request is denied if the cluster cannot tolerate the loss of this node.`,
               command: `funkctl restart-permit acquire --node ${word} --holder ${word}`,
               method: 'funk.v1.Node/TakeRestartPermit',
               request: { holder: name, nodeId: name, leaseMs: PERMIT_MS },
@@ -82,9 +85,9 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
         : []
       : [
           {
-            name: 'End restart permit',
+            name: 'Release restart permit',
             right: 'operate' as const,
-            text: `${permit} gives back its permit to restart ${name}, and another node may be restarted.`,
+            text: `Releases the restart permit that ${permit} holds for ${name}, so that another node can be restarted.`,
             command: `funkctl restart-permit release --holder ${shellWord(permit)}`,
             method: 'funk.v1.Node/GiveRestartPermit',
             request: { holder: permit },
@@ -93,7 +96,7 @@ export function actionsFor({ name, role, shards, status }: MemberRow, permit: st
     {
       name: 'Remove',
       right: 'admin' as const,
-      text: `${name} is taken out of the cluster for good: no vote, no shards. ${isAlive ? 'It still runs, so stop it. If it is to come back, drain it instead.' : 'Do this when it will not return.'}`,
+      text: `Permanently removes ${name} from the cluster. It loses its vote and its shards. ${isAlive ? 'The node is still running, so stop it afterwards. To take it out of service temporarily, drain it instead.' : 'Do this only if the node will not return.'}`,
       command: `funkctl node rm ${operand}`,
       method: 'funk.v1.Node/RemoveNode',
       request: node,
@@ -109,7 +112,7 @@ export function weightAction(name: string, weight: number): Action {
   return {
     name: 'Set weight',
     right: 'operate',
-    text: `${name} gets ${weight} times the shards of a node with weight 1.`,
+    text: `Gives ${name} ${weight} times as many shards as a node with a weight of 1.`,
     command: `funkctl shards set --weight ${shellWord(`${name}=${weight}`)}`,
     method: 'funk.v1.Node/ConfigureShards',
     request: { change },

@@ -1,11 +1,18 @@
 /** Colours by which owners are told apart. An owner keeps its own while the page is open. */
 
-/** Each next hue is far from all before it. */
-const GOLDEN_ANGLE = 137.508;
-const FIRST_HUE = 255;
-/** Beyond this many, colours of the same hue differ in lightness. */
-const HUES = 9;
-const LIGHTNESS: readonly number[] = [0.64, 0.78, 0.5];
+/** The hues range from green to purple. Red and amber are left out, because they indicate problems. */
+const HUE_MIN = 125;
+const HUE_RANGE = 185;
+/** The position of the first hue in that range, which is blue. */
+const FIRST_POSITION = 0.7;
+/** Steps of the golden ratio keep each hue far from the previous ones. */
+const GOLDEN_RATIO = 0.618034;
+const LIGHTNESS: readonly number[] = [0.62, 0.76, 0.52, 0.84];
+
+/** Returns the gray of shards that are not known to be served. Two shades keep neighboring owners apart. */
+export function unservedColor(owner: number, opacity: number = 1): string {
+  return `oklch(${owner % 2 === 0 ? 0.6 : 0.68} 0 0 / ${0.6 * opacity})`;
+}
 
 export class Colours {
   readonly #places: Map<string, number> = new Map();
@@ -14,7 +21,8 @@ export class Colours {
   of(name: string, opacity: number = 1): string {
     const place = this.#places.get(name) ?? this.#places.size;
     this.#places.set(name, place);
-    const lightness = LIGHTNESS[Math.floor(place / HUES) % LIGHTNESS.length];
-    return `oklch(${lightness} 0.13 ${((FIRST_HUE + place * GOLDEN_ANGLE) % 360).toFixed(1)} / ${opacity})`;
+    const lightness = LIGHTNESS[place % LIGHTNESS.length];
+    const hue = HUE_MIN + ((FIRST_POSITION + place * GOLDEN_RATIO) % 1) * HUE_RANGE;
+    return `oklch(${lightness} 0.13 ${hue.toFixed(1)} / ${opacity})`;
   }
 }

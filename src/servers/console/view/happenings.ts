@@ -53,52 +53,51 @@ function memberLines(before: Picture, after: Picture): Line[] {
 function changeOf(old: MemberPart | undefined, { status }: MemberPart): string | undefined {
   if (status === old?.status) return undefined;
   if (old === undefined) return status === 'alive' ? 'joined' : undefined;
-  return status === 'alive' ? 'is back' : status;
+  return status === 'alive' ? 'rejoined' : status;
 }
 
 function linesFor(change: string, names: readonly string[]): Line[] {
   const isBad = change === 'failed';
   const verb: Readonly<Record<string, string>> = {
-    failed: 'does not answer: it is dead or cut off',
+    failed: 'is down or unreachable',
     left: 'left',
     leaving: 'is leaving',
-    forgotten: 'was forgotten',
+    forgotten: 'was removed from the member list',
   };
   if (names.length <= MEMBERS_MAX) return names.map((name) => [`${name} ${verb[change] ?? change}`, isBad]);
   const many: Readonly<Record<string, string>> = {
-    failed: 'do not answer',
+    failed: 'are down or unreachable',
     left: 'left',
     leaving: 'are leaving',
-    forgotten: 'were forgotten',
-    'is back': 'are back',
+    forgotten: 'were removed from the member list',
   };
   return [[`${names.length} members ${many[change] ?? change}: ${names.slice(0, 3).join(', ')}, …`, isBad]];
 }
 
 function leaderLines({ node: old }: Picture, { node }: Picture): Line[] {
   if (node.leader === old.leader) return [];
-  if (node.leader === '') return [[`${old.leader} does not lead any more`, true]];
-  const place = old.leader === '' ? '' : ` in place of ${old.leader}`;
-  return [[`${node.leader} was elected leader${place}, term ${node.term}`, false]];
+  if (node.leader === '') return [[`${old.leader} is no longer the leader`, true]];
+  const place = old.leader === '' ? '' : `, replacing ${old.leader}`;
+  return [[`${node.leader} was elected leader in term ${node.term}${place}`, false]];
 }
 
 function voterLines({ node: old }: Picture, { node }: Picture): string[] {
   const came = node.voters.filter((name) => !old.voters.includes(name));
   const went = old.voters.filter((name) => !node.voters.includes(name));
   return [
-    ...(came.length > 0 ? [`${came.join(', ')} may vote now`] : []),
-    ...(went.length > 0 ? [`${went.join(', ')} may not vote any more`] : []),
+    ...(came.length > 0 ? [`Voters added: ${came.join(', ')}`] : []),
+    ...(went.length > 0 ? [`Voters removed: ${went.join(', ')}`] : []),
   ];
 }
 
 function mapLines(old: ShardPicture | undefined, { map, members }: Picture): string[] {
   if (map === undefined || map.version === old?.version) return [];
-  if (old === undefined) return [`${countText(map.shardCount)} shards have their first owners`];
+  if (old === undefined) return [`${countText(map.shardCount)} shards were assigned for the first time`];
   if (map.shardCount !== old.shardCount || map.nextShardCount !== old.nextShardCount)
     return [
       map.nextShardCount > 0
-        ? `The number of shards changes to ${map.nextShardCount}`
-        : `There are ${map.shardCount} shards now`,
+        ? `Resizing to ${countText(map.nextShardCount)} shards has started`
+        : `The cluster now has ${countText(map.shardCount)} shards`,
     ];
   const moved = movedBetween(old, map).length;
   if (moved === 0) return [];
@@ -120,19 +119,23 @@ export function movedBetween(old: ShardPicture, map: ShardPicture): readonly num
   return moved;
 }
 
+const WAITS: Readonly<Record<string, string>> = {
+  quorum: 'a quorum',
+  leader: 'a leader',
+  members: 'other members',
+  conflict: 'a cluster name conflict to be resolved',
+};
+
 function nodeLines({ node: old }: Picture, { node }: Picture): Line[] {
   const lines: Line[] = [];
   if (node.waiting !== null && node.waiting.reason !== old.waiting?.reason)
-    lines.push([
-      `${node.id} waits for ${node.waiting.reason}: ${node.waiting.nodes.join(', ') || node.waiting.advice}`,
-      true,
-    ]);
+    lines.push([`${node.id} is waiting for ${WAITS[node.waiting.reason] ?? node.waiting.reason}`, true]);
   if (node.state !== old.state && (node.state === 'Draining' || old.state === 'Draining'))
-    lines.push([node.state === 'Draining' ? `${node.id} is drained` : `${node.id} may serve shards again`, false]);
+    lines.push([node.state === 'Draining' ? `${node.id} is drained` : `${node.id} can serve shards again`, false]);
   return lines;
 }
 
 function permitLines({ node: { permit: old } }: Picture, { node: { permit } }: Picture): string[] {
-  if (permit === null) return old === null ? [] : [`The permit to restart ${old.node} was given back`];
-  return permit.node === old?.node ? [] : [`${permit.holder} has the permit to restart ${permit.node}`];
+  if (permit === null) return old === null ? [] : [`The restart permit for ${old.node} was released`];
+  return permit.node === old?.node ? [] : [`${permit.holder} acquired the restart permit for ${permit.node}`];
 }

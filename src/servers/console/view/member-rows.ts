@@ -1,5 +1,5 @@
 /** The members as rows of a table, filtered and sorted. */
-import { TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
+import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { Picture } from './picture.ts';
 import type { KnownVitals, Vitals } from './vitals.ts';
@@ -51,6 +51,15 @@ export function rowsOf(picture: Picture): readonly MemberRow[] {
   }));
 }
 
+/** Returns the state that the console shows: `drained` replaces `alive`. */
+export function displayedStatus({ status, tags }: MemberRow): string {
+  return status === 'alive' && TAG_DRAINED in tags ? 'drained' : status;
+}
+
+function cellValue(row: MemberRow, column: RowColumn): string | number {
+  return column === 'status' ? displayedStatus(row) : row[column];
+}
+
 interface RaftRoles {
   readonly leader: string;
   readonly voters: ReadonlySet<string>;
@@ -82,11 +91,12 @@ function testOf(word: string): (row: MemberRow) => boolean {
   }
   const [, name = '', sign = '', value = ''] = /^([^:=]+)([:=])(.*)$/.exec(word) ?? [];
   const column = COLUMNS.find((one) => one === name);
-  if (sign === ':' && column !== undefined) return (row) => String(row[column]).toLowerCase().startsWith(value);
+  if (sign === ':' && column !== undefined)
+    return (row) => String(cellValue(row, column)).toLowerCase().startsWith(value);
   if (sign === '=')
     return ({ tags }) =>
       Object.entries(tags).some(([tag, held]) => tag.toLowerCase() === name && held.toLowerCase() === value);
-  return (row) => COLUMNS.some((one) => String(row[one]).toLowerCase().includes(word));
+  return (row) => COLUMNS.some((one) => String(cellValue(row, one)).toLowerCase().includes(word));
 }
 
 /** Rows without a value come last, in both directions. */
@@ -97,7 +107,7 @@ export function sorted(
 ): readonly MemberRow[] {
   const sign = isDown ? -1 : 1;
   const valueOf = (row: MemberRow): string | number | undefined => {
-    if (!isOfVitals(column)) return row[column];
+    if (!isOfVitals(column)) return cellValue(row, column);
     const vitals = known?.get(row.name);
     return vitals ? ORDER_OF[column](vitals) : undefined;
   };

@@ -128,6 +128,7 @@ export function factsOf(picture: Picture): ClusterFacts {
     stateForMs: now - node.stateSince,
     leader: node.leader,
     formerLeader,
+    isNonMember: node.role === 'NonMember',
     members: [
       ...members.map(({ name, status, tags }) => ({
         name,

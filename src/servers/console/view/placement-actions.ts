@@ -23,7 +23,7 @@ export function spanText({ from, to }: ShardSpan): string {
 }
 
 function shardsText({ from, to }: ShardSpan): string {
-  return from === to ? `Shard ${from}` : `Shards ${from} to ${to}`;
+  return from === to ? `shard ${from}` : `shards ${from} to ${to}`;
 }
 
 function configuring(change: object, named: Pick<Action, 'name' | 'text' | 'command'>): Action {
@@ -35,7 +35,7 @@ export function pinAction(span: ShardSpan, node: string): Action {
     { pin: [{ ...span, nodeId: node }] },
     {
       name: 'Pin',
-      text: `${shardsText(span)} will be on ${node} whenever it serves shards, and nowhere else by choice.`,
+      text: `Pins ${shardsText(span)} to ${node}. Pinned shards move elsewhere only while that node cannot serve them.`,
       command: `funkctl shards set --pin ${shellWord(`${spanText(span)}=${node}`)}`,
     },
   );
@@ -46,7 +46,7 @@ export function unpinAction({ from, to, node }: SettingsPart['pins'][number]): A
     { unpin: [{ from, to }] },
     {
       name: 'Unpin',
-      text: `${shardsText({ from, to })} may be on any node again, not on ${node} alone.`,
+      text: `Unpins ${shardsText({ from, to })} from ${node}. Unpinned shards can be assigned to any node.`,
       command: `funkctl shards unset --pin ${spanText({ from, to })}`,
     },
   );
@@ -57,7 +57,7 @@ export function defaultWeightAction(node: string): Action {
     { nodeWeights: [{ nodeId: node, weight: 0 }] },
     {
       name: 'Reset weight',
-      text: `${node} gets the share that it was started with, by --shard-weight.`,
+      text: `Resets the weight of ${node} to the value of its --shard-weight option.`,
       command: `funkctl shards unset --weight ${shellWord(node)}`,
     },
   );
@@ -68,7 +68,7 @@ export function includeAction(node: string): Action {
     { include: [node] },
     {
       name: 'Include',
-      text: `${node} gets shards again.`,
+      text: `Lets ${node} receive shards again.`,
       command: `funkctl shards unset --exclude ${shellWord(node)}`,
     },
   );
@@ -79,7 +79,7 @@ export function resizeAction(to: number): Action {
     { resize: 'begin', resizeTo: to },
     {
       name: 'Resize',
-      text: `The cluster gets ${countText(to)} new shards beside the present ones, and both have owners. Programs move their data to the new ones; then you finish, and the old shards are gone.`,
+      text: `Creates ${countText(to)} new shards alongside the current ones, and assigns owners to both sets. When your applications have migrated their data to the new shards, finish the resize to remove the old ones.`,
       command: `funkctl shards resize ${to}`,
     },
   );
@@ -92,8 +92,8 @@ export function endResizeAction(how: 'done' | 'abort', next: number): Action {
     {
       name: isDone ? 'Finish resize' : 'Cancel resize',
       text: isDone
-        ? `The old shards are removed, and the ${countText(next)} new ones remain. Do this when every program uses the new ones.`
-        : `The ${countText(next)} new shards are removed, and the old ones remain.`,
+        ? `Removes the old shards and keeps the ${countText(next)} new ones. Do this only when all applications use the new shards.`
+        : `Removes the ${countText(next)} new shards and keeps the old ones.`,
       command: `funkctl shards resize --${how}`,
     },
   );
@@ -111,7 +111,7 @@ export function pauseAction({ holder, reason, time, forMs }: WantedPause): Actio
   return {
     name: 'Pause moves',
     right: 'operate',
-    text: `For ${time}, shards and votes stay where they are: neither new nodes nor changed settings move them. Shards of nodes that die or are drained still move.`,
+    text: `Pauses voluntary shard moves and voter changes for ${time}, such as those caused by new nodes or changed settings. Shards still move off nodes that fail or are drained.`,
     command: `funkctl pause --holder ${shellWord(holder)} --reason ${shellWord(reason)} --for ${time}`,
     method: 'funk.v1.Operations/Pause',
     request: { holder, reason, forMs },
@@ -120,9 +120,9 @@ export function pauseAction({ holder, reason, time, forMs }: WantedPause): Actio
 
 export function resumeAction(holder: string): Action {
   return {
-    name: 'End pause',
+    name: 'Resume',
     right: 'operate',
-    text: `The pause of ${holder} ends. When it is the last one, shards and votes move as needed.`,
+    text: `Ends the pause held by ${holder}. Shard moves and voter changes resume when no pauses remain.`,
     command: `funkctl resume --holder ${shellWord(holder)}`,
     method: 'funk.v1.Operations/Resume',
     request: { holder },
@@ -135,7 +135,7 @@ export function releaseAction(what: string, { key, token, by }: ToldPlace): Acti
   return {
     name: 'Release',
     right: 'operate',
-    text: `The ${what} is taken from ${by || 'its holder'}, and the next in line has it at once. The old holder learns of it when it renews its lease, and may work on until then: what it writes has the fencing token ${token}, which is lower than the next one.`,
+    text: `Takes the ${what} away from ${by || 'its holder'}. The next waiter acquires it immediately. The previous holder is not notified until it renews its lease, and may keep working until then. Its writes carry fencing token ${token}, which is lower than the next holder's.`,
     command: `funkctl kv del ${shellOperand(key)}`,
     method: 'funk.v1.Kv/Txn',
     request: {
@@ -144,6 +144,6 @@ export function releaseAction(what: string, { key, token, by }: ToldPlace): Acti
       success: [{ delete: { key: bytes } }],
       failure: [],
     },
-    unlessSucceeded: 'it has been released meanwhile',
+    unlessSucceeded: 'it has already been released',
   };
 }

@@ -1,18 +1,9 @@
 /** Times and numbers as people read them. */
+import { formatDuration } from '../../../model/text/durations.ts';
 
-export function ageText(ms: number): string {
-  const seconds = Math.max(0, Math.floor(ms / 1_000));
-  if (seconds < 60) return `${seconds} s`;
-  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
-  return `${Math.floor(seconds / 86_400)} days`;
-}
-
-/** `1 h 59 min`: of what ends, the smaller part counts, too. */
-export function leftText(ms: number): string {
-  const minutes = Math.floor(Math.max(0, ms) / 60_000);
-  if (minutes < 60 || minutes >= 2_880) return ageText(ms);
-  return minutes % 60 === 0 ? `${minutes / 60} h` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+/** Formats the time until something expires: `in 89d 23h`, or `expired`. */
+export function formatExpiry(leftMs: number): string {
+  return leftMs > 0 ? `in ${formatDuration(leftMs)}` : 'expired';
 }
 
 /** `10,000`, whatever the language of the browser: the page is in English. */
@@ -36,7 +27,7 @@ export function isSameDay(a: number, b: number): boolean {
   return new Date(a).setHours(0, 0, 0, 0) === new Date(b).setHours(0, 0, 0, 0);
 }
 
-/** `Mon 3 March`, in the time of the reader. */
+/** `Mon, March 3`, in the time of the reader. */
 export function dayText(at: number): string {
-  return new Date(at).toLocaleDateString('en-GB', { weekday: 'short', day: 'numeric', month: 'long' });
+  return new Date(at).toLocaleDateString('en-US', { weekday: 'short', day: 'numeric', month: 'long' });
 }

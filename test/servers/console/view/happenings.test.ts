@@ -20,9 +20,9 @@ describe('what happened between two pictures', () => {
 
   it('tells of a new leader, and whose place it takes', () => {
     assert.deepEqual(linesAfter({ leader: 'n3' as NodeView['leader'] }), [
-      'n3 was elected leader in place of n2, term 3',
+      'n3 was elected leader in term 3, replacing n2',
     ]);
-    assert.deepEqual(linesAfter({ leader: undefined }), ['n2 does not lead any more']);
+    assert.deepEqual(linesAfter({ leader: undefined }), ['n2 is no longer the leader']);
   });
 
   it('tells who has lost all its shards, before gossip knows that it is dead', () => {
@@ -43,7 +43,7 @@ describe('what happened between two pictures', () => {
   it('tells of members one by one, and of many in one line', () => {
     const failed = (names: readonly string[]): NodeView['members'] =>
       view.members.map((member) => (names.includes(member.name) ? { ...member, status: 'failed' } : member));
-    assert.deepEqual(linesAfter({ members: failed(['n3']) }), ['n3 does not answer: it is dead or cut off']);
+    assert.deepEqual(linesAfter({ members: failed(['n3']) }), ['n3 is down or unreachable']);
     const others = Array.from({ length: 40 }, (_, at) => ({ ...view.members[0], name: `w${at}` }));
     assert.deepEqual(linesAfter({ members: [...view.members, ...others] as NodeView['members'] }), [
       '40 members joined: w0, w1, w10, …',

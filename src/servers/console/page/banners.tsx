@@ -1,0 +1,94 @@
+/** The status indicator and the banners, which every view shows. */
+import type { JSX } from 'preact';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import type { Finding } from '../../../model/verdict.ts';
+import { isGossipOnly, isLeaderless } from '../view/outage.ts';
+import { clockText } from '../view/times.ts';
+import { Advice } from './finding.tsx';
+import { useKnown, useParts, useSinceHeard } from './hooks.ts';
+import { type Known, othersOf } from './store.ts';
+
+const INDICATORS = {
+  old: 'Disconnected',
+  past: 'Past state',
+  outage: 'Critical',
+  gossip: 'Members only',
+  live: 'Live',
+} as const;
+
+function indicatorState({ picture, broken, lookingAt }: Known, outage: Finding | undefined): keyof typeof INDICATORS {
+  if (broken !== undefined) return 'old';
+  if (lookingAt !== undefined) return 'past';
+  if (outage !== undefined) return 'outage';
+  return picture !== undefined && isGossipOnly(picture) ? 'gossip' : 'live';
+}
+
+export function Freshness({ outage }: { readonly outage: Finding | undefined }): JSX.Element {
+  const known = useKnown();
+  const { picture, broken, caller } = known;
+  if (picture === undefined || broken?.needsLogin === true) return <span class="fresh" />;
+  const state = indicatorState(known, outage);
+  const label = state === 'outage' && isLeaderless(picture) ? 'No leader' : INDICATORS[state];
+  return (
+    <span class={`fresh ${state}`}>
+      <i aria-hidden="true" /> <b>{label}</b> {state === 'old' ? 'from' : 'as seen by'}{' '}
+      <a href={`#/member/${encodeURIComponent(picture.node.id)}`}>{picture.node.id}</a>
+      {caller !== undefined && caller.user !== '' && ` · logged in as ${caller.user}`}
+    </span>
+  );
+}
+
+export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Element {
+  return (
+    <div class="strip outage" role="alert">
+      <b>{outage.text}</b> <Advice finding={{ advice: outage.advice }} />
+    </div>
+  );
+}
+
+/** Says how old the picture is once there is no news, or that the past is shown. */
+export function LinkState(): JSX.Element | null {
+  const { store } = useParts();
+  const { picture, broken, heardAt, lookingAt } = useKnown();
+  const age = useSinceHeard(heardAt);
+  if (broken?.needsLogin === true)
+    return (
+      <div class="strip old" role="alert">
+        <b>Access denied: {broken.reason}.</b>{' '}
+        <button type="button" onClick={() => location.reload()}>
+          Log in again
+        </button>
+      </div>
+    );
+  if (broken !== undefined) {
+    const others = othersOf(picture);
+    return (
+      <div class="strip old" role="alert">
+        <b>Not connected: {broken.reason}.</b>
+        {picture !== undefined && ` The data below is ${formatShortDuration(age)} old.`}
+        {!broken.isRefused && ' Reconnecting…'}
+        {others.length > 0 && (
+          <span>
+            {' '}
+            Switch to another node:{' '}
+            {others.slice(0, 4).map(({ name, url }) => (
+              <a key={name} href={`${url}/${location.hash}`}>
+                {name}
+              </a>
+            ))}
+          </span>
+        )}{' '}
+        <a href="?plain">Plain status page</a>
+      </div>
+    );
+  }
+  if (lookingAt === undefined) return null;
+  return (
+    <div class="strip past" role="status">
+      You are viewing the cluster as it was at {clockText(lookingAt)}.{' '}
+      <button type="button" onClick={() => store.lookAt(undefined)}>
+        Return to live view
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,27 @@
+/** Renders the parts of a health finding that the overview and the outage banner share. */
+import type { JSX } from 'preact';
+import { formatShortDuration } from '../../../model/text/durations.ts';
+import type { Finding } from '../../../model/verdict.ts';
+import { useKnown, useSinceHeard } from './hooks.ts';
+
+export function Advice({
+  finding: { advice, forMs },
+}: {
+  readonly finding: Pick<Finding, 'advice' | 'forMs'>;
+}): JSX.Element {
+  const { heardAt } = useKnown();
+  const age = useSinceHeard(heardAt);
+  // A name in the command may contain the separator, too.
+  const [text, command] = advice.split(/: (funkctl .*)/s);
+  return (
+    <span class="advice">
+      {forMs !== undefined && <span class="since">Started {formatShortDuration(forMs + age)} ago. </span>}
+      {text}
+      {command !== undefined && (
+        <>
+          : <code>{command}</code>
+        </>
+      )}
+    </span>
+  );
+}

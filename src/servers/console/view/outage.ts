@@ -1,0 +1,30 @@
+/** Decides what the header, the banner and the shard map show during an outage. */
+import { type Finding, findingsOf } from '../../../model/verdict.ts';
+import { factsOf, type Picture } from './picture.ts';
+
+/** Returns the most severe finding if it means that something is not served. */
+export function findOutage(picture: Picture): Finding | undefined {
+  const [worst] = findingsOf(factsOf(picture));
+  return worst.severity === 'fault' ? worst : undefined;
+}
+
+/** A non-member does not track the leader, so it cannot tell whether the cluster is healthy. */
+export function isGossipOnly({ node: { role, leader } }: Picture): boolean {
+  return role === 'NonMember' && leader === '';
+}
+
+/** Without a leader all leases expire, so the shard map only says who the last owners were. */
+export function isLeaderless(picture: Picture): boolean {
+  if (isGossipOnly(picture)) return false;
+  const { leader, waiting } = picture.node;
+  return leader === '' || waiting?.reason === 'quorum' || waiting?.reason === 'leader';
+}
+
+/** Returns, for each owner in the shard map, whether it is unable to serve its shards. */
+export function findUnservingOwners(picture: Picture): readonly boolean[] {
+  const owners = picture.map?.owners ?? [];
+  if (isLeaderless(picture)) return owners.map(() => true);
+  const running = picture.members.filter(({ status }) => status === 'alive' || status === 'leaving');
+  const names = new Set(running.map(({ name }) => name));
+  return owners.map(({ node }) => !names.has(node) || picture.node.silent.includes(node));
+}
