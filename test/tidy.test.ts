@@ -30,7 +30,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   'servers/management': 'base model wire gen io api',
   'servers/metrics': 'base model io api',
   'servers/routing': 'base model io api',
-  'servers/serf-rpc': 'base model wire api',
+  'servers/serf-rpc': 'base model wire io api',
   client: 'base model wire gen io api',
   recipes: 'base model wire gen io api client',
   config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim',

@@ -17,7 +17,7 @@ export function exitCodeOf(error: unknown): number {
     // Errors of the node's and the log's threads carry 70 in their released interface, but they are not the core's.
     if (typeof exitCode === 'number' && exitCode !== EXIT_BROKEN) return exitCode;
     if (code === 'EADDRINUSE' || code === 'EADDRNOTAVAIL' || code === 'EACCES') return EXIT_SETTINGS;
-    if (code === 'FUNK_BIND_FAILED' || code === 'FUNK_DISCOVERY') return EXIT_SETTINGS;
+    if (code === 'FUNK_DISCOVERY') return EXIT_SETTINGS;
   }
   return EXIT_FAILED;
 }

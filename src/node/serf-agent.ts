@@ -52,7 +52,7 @@ export class SerfAgent {
     if (events !== undefined) this.#scripts = new HandlerScripts({ handle, specs, logger, events, reportFailure });
   }
 
-  /** Rejects with RpcBindError. `leave` begins the graceful stop of the node. */
+  /** Rejects with EndpointUnusableError. `leave` begins the graceful stop of the node. */
   async listen(handle: NodeHandle, leave: () => void, admit: AdmitConnection): Promise<void> {
     const { serfRpc } = this.#config;
     if (serfRpc === undefined) return;

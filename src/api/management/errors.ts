@@ -1,30 +1,6 @@
 /** Errors of the management server. `code` is stable; status.ts maps each to a gRPC status. */
 import { FunkError } from '../../base/errors.ts';
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
-
-/** The listening socket could not be bound. Nothing was opened. */
-export class BindFailedError extends FunkError {
-  readonly code = 'FUNK_BIND_FAILED';
-  readonly endpoint: Endpoint;
-  /** The system's error code: EADDRINUSE, EADDRNOTAVAIL, EACCES. */
-  readonly reason: string;
-  constructor(endpoint: Endpoint, reason: string, options?: ErrorOptions) {
-    super(
-      `management endpoint ${formatEndpoint(endpoint)} could not be bound: ${BIND_REASONS[reason] ?? reason}`,
-      options,
-    );
-    this.endpoint = endpoint;
-    this.reason = reason;
-  }
-}
-
-const BIND_REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'the address is already in use (EADDRINUSE)',
-  EADDRNOTAVAIL: 'no interface of this machine has that address (EADDRNOTAVAIL)',
-  EACCES: 'ports below 1024 require privileges (EACCES)',
-  ENOTFOUND: 'host not found (ENOTFOUND)',
-};
 
 /** The request is invalid: an id is missing, a shard does not exist. Nothing changed. */
 export class InvalidRequestError extends FunkError {

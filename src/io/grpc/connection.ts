@@ -15,6 +15,7 @@ import {
   FRAME_BYTES_MAX,
   FRAME_HEADER_BYTES,
   Http2Fault,
+  matchesPreface,
   PREFACE,
   SETTING,
   STREAM_ID_MAX,
@@ -232,9 +233,8 @@ export class Connection implements CallHost, FrameSink {
   }
 
   #readPreface(bytes: Buffer): Buffer {
-    const from = PREFACE.length - this.#prefaceLeft;
     const size = Math.min(bytes.length, this.#prefaceLeft);
-    if (PREFACE.compare(bytes, 0, size, from, from + size) !== 0) throw broken('missing HTTP/2 preface');
+    if (!matchesPreface(bytes, PREFACE.length - this.#prefaceLeft)) throw broken('missing HTTP/2 preface');
     this.#prefaceLeft -= size;
     return bytes.subarray(size);
   }

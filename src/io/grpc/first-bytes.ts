@@ -1,8 +1,9 @@
 /** Tells HTTP/2 from HTTP/1.1 on a port that speaks both. */
 import type { Duplex } from 'node:stream';
+import { matchesPreface } from './http2/protocol.ts';
 
 /** No method of HTTP/1.1 begins like the preface of HTTP/2, `PRI * HTTP/2.0`. */
-const HTTP2_BEGINS: Buffer = Buffer.from('PRI');
+const DECIDING_BYTES = 'PRI'.length;
 
 export interface FirstBytes {
   /** What has come so far is handed over: at least three bytes. */
@@ -27,9 +28,8 @@ export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOth
   };
   const onData = (bytes: Buffer): void => {
     first = first.length === 0 ? bytes : Buffer.concat([first, bytes]);
-    const size = Math.min(first.length, HTTP2_BEGINS.length);
-    const isHttp2 = HTTP2_BEGINS.compare(first, 0, size, 0, size) === 0;
-    if (isHttp2 && size < HTTP2_BEGINS.length) return;
+    const isHttp2 = matchesPreface(first.subarray(0, DECIDING_BYTES));
+    if (isHttp2 && first.length < DECIDING_BYTES) return;
     stop();
     if (isHttp2) return onHttp2(first);
     socket.unshift(first);

@@ -2,8 +2,8 @@
  * Binds the ports of a node. If a port from an option is in use, that is an error; a default port is replaced by any free one. Free ports are found
  * by binding them, not by probing.
  */
-import { FunkError } from '../../base/errors.ts';
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
+import { EndpointUnusableError } from './bind-error.ts';
 import { TcpStreams, type StreamEvents, type StreamOptions } from './tcp-streams.ts';
 import { UdpSocket } from './udp-socket.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
@@ -14,23 +14,6 @@ const PAIR_TRIES = 20;
 export interface WantedEndpoint {
   readonly bind: Endpoint;
   readonly isPortSet: boolean;
-}
-
-/** An endpoint cannot listen at its address. Nothing was opened. */
-export class EndpointUnusableError extends FunkError {
-  readonly code = 'FUNK_ENDPOINT_UNUSABLE';
-  readonly exitCode = 78;
-  constructor(name: string, endpoint: Endpoint, cause: unknown) {
-    const code = (cause as NodeJS.ErrnoException).code;
-    const why = isPortUnavailable(cause)
-      ? 'the port is already in use: choose another, or omit it to use any free port'
-      : code === 'EADDRNOTAVAIL'
-        ? 'no interface of this machine has that address'
-        : cause instanceof Error
-          ? cause.message
-          : String(cause);
-    super(`${name} ${formatEndpoint(endpoint)}: ${why}`, { cause });
-  }
 }
 
 /** Binds by `open` at the wanted port, or at any free one if that was a default and is in use. */

@@ -17,7 +17,7 @@ import { SecureConnect } from '../tls/secure-connect.ts';
 import { nodeProof, peerOf } from '../tls/secure-names.ts';
 import type { TlsIdentity } from '../tls/tls-identity.ts';
 import { GOSSIP_ADDRESS_PATH } from './gossip-address.ts';
-import { PeerListener } from './peer-listener.ts';
+import { TcpListener } from './tcp-listener.ts';
 import { PeerStream } from './peer-stream.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
@@ -80,8 +80,9 @@ export class PeerLinks implements AsyncDisposable {
   readonly #connect: SecureConnect;
   readonly #unsubscribe: (() => void) | undefined;
   readonly #server: GrpcServer;
-  #listener: PeerListener | undefined;
-  #local: Endpoint | undefined;
+  #listener: TcpListener | undefined;
+  #acceptErrors = 0;
+  #malformed = 0;
   readonly #links: Map<MemberId, Link> = new Map();
   readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
@@ -129,50 +130,57 @@ export class PeerLinks implements AsyncDisposable {
         calls: STREAMS_MAX,
         requestBytes: PEER_FRAME_BYTES_MAX,
       },
-      onFault: () => this.#listener?.onMalformed(),
+      onFault: () => this.#onMalformed(),
       reportFailure: (error, operation) => events.reportFailure?.(error, operation),
     });
   }
 
   get stats(): Readonly<PeerStats> {
-    const { accepted = 0, refused = 0, malformed = 0 } = this.#listener ?? {};
+    const { accepted = 0, refused = 0 } = this.#listener ?? {};
     return {
       ...this.#stats,
       links: this.#links.size,
       connectionsAccepted: accepted,
-      connectionsRefused: refused,
-      connectionsMalformed: malformed,
+      connectionsRefused: refused + this.#acceptErrors,
+      connectionsMalformed: this.#malformed,
     };
   }
 
   /** Binds; resolves with what was bound. Rejects with the system's error. */
   async listen(at: Endpoint, admit?: AdmitConnection): Promise<Endpoint> {
-    this.#listener = await PeerListener.open({
-      at,
+    const listener = new TcpListener({
       admit,
-      identity: this.#identity,
+      tls: {
+        identity: this.#identity,
+        protocols: ['h2'],
+        // Nodes renew theirs; a new link would delay Raft.
+        outlastsCertificates: true,
+      },
+      requiresHttp2: true,
       accept: (socket) => {
         this.#server.accept(socket, peerOf(socket, this.#identity));
         socket.resume();
       },
-      // Not a frame: the core drops and reports it.
-      onMalformed: () => this.#events.frame(NO_FRAME),
+      onMalformed: () => this.#onMalformed(),
+      onAcceptError: () => {
+        this.#acceptErrors += 1;
+      },
     });
-    this.#local = { host: at.host, port: this.#listener.port };
-    return this.#local;
+    await listener.listen(at);
+    this.#listener = listener;
+    return listener.local;
   }
 
   /** The listen address; undefined when it does not listen. */
   get local(): Endpoint | undefined {
-    return this.#local;
+    return this.#listener?.local;
   }
 
   /** Listens at another address, and reconnects to all peers. Rejects with the error of the system: then it listens nowhere. */
   async moveTo(at: Endpoint): Promise<void> {
     this.#dropAll();
-    if (this.#listener === undefined) return;
-    await this.#listener.moveTo(at);
-    this.#local = { host: at.host, port: this.#listener.port };
+    this.#listener?.destroyAll();
+    await this.#listener?.moveTo(at);
   }
 
   /** The frame leaves with {@link flush}; one for `soon` with the next frame to that peer, or a little later. Frames to one peer keep their order. */
@@ -226,7 +234,16 @@ export class PeerLinks implements AsyncDisposable {
     this.#unsubscribe?.();
     this.#isClosed = true;
     for (const [peer, link] of this.#links) this.#drop(peer, link);
-    await Promise.all([this.#server.close(0), this.#listener?.close()]);
+    const closing = [this.#server.close(0), this.#listener?.close()];
+    this.#listener?.destroyAll();
+    await Promise.all(closing);
+  }
+
+  /** A connection broke the protocol, at its beginning or later. */
+  #onMalformed(): void {
+    this.#malformed += 1;
+    // Not a frame: the core drops and reports it.
+    this.#events.frame(NO_FRAME);
   }
 
   readonly #sendWaiting = (): void => {

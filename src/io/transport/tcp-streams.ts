@@ -1,11 +1,11 @@
 /** TCP connections of gossip, one for each exchange. The core handles their content. */
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { plainBytes } from '../../base/bytes.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
 import { atFirstBytes, isHandshake } from '../tls/secure-accept.ts';
-import { listenAt } from './listen-at.ts';
+import { TcpListener } from './tcp-listener.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
@@ -41,8 +41,7 @@ export interface StreamOptions {
 }
 
 export class TcpStreams implements AsyncDisposable {
-  #local: Endpoint;
-  readonly #server: Server;
+  readonly #listener: TcpListener;
   readonly #events: StreamEvents;
   readonly #sockets: Map<StreamId, Socket> = new Map();
   /** Accepted, and silent so far: gossip does not know them. */
@@ -54,31 +53,27 @@ export class TcpStreams implements AsyncDisposable {
   readonly #toldHost: () => string;
   readonly #onSecured: StreamOptions['onSecured'];
 
-  private constructor(server: Server, local: Endpoint, events: StreamEvents, options: StreamOptions) {
-    this.#toldHost = options.toldHost ?? (() => this.#local.host);
+  private constructor(events: StreamEvents, options: StreamOptions) {
+    this.#toldHost = options.toldHost ?? (() => this.#listener.local.host);
     this.#onSecured = options.onSecured;
-    this.#server = server;
-    this.#local = local;
     this.#events = events;
-    server.on('connection', (socket) => {
-      if (options.admit?.(socket) !== false) this.#onConnection(socket);
-    });
-    server.on('error', () => {}); // After `listen` there are only errors of single connections.
+    this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
   }
 
   /** Rejects with the error of the system (`EADDRINUSE`, ...). */
   static async listen(at: Endpoint, events: StreamEvents, options: StreamOptions = {}): Promise<TcpStreams> {
-    const server = createServer({ noDelay: true });
-    return new TcpStreams(server, await listenAt(server, at), events, options);
+    const streams = new TcpStreams(events, options);
+    await streams.#listener.listen(at);
+    return streams;
   }
 
   get local(): Endpoint {
-    return this.#local;
+    return this.#listener.local;
   }
 
   /** Listens at another address; open streams go on if they can. Rejects with the error of the system: then it listens nowhere. */
   async moveTo(at: Endpoint): Promise<void> {
-    this.#local = await listenAt(this.#server, at);
+    await this.#listener.moveTo(at);
   }
 
   open(stream: StreamId, to: Endpoint): void {
@@ -121,9 +116,7 @@ export class TcpStreams implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const closed = new Promise<void>((resolve) => {
-      this.#server.close(() => resolve());
-    });
+    const closed = this.#listener.close();
     for (const socket of this.#sockets.values()) socket.destroy();
     for (const socket of this.#undecided) socket.destroy();
     this.#sockets.clear();

@@ -1,13 +1,11 @@
 /** The server for clients of etcd: gRPC, and HTTP/1.1 on the same port. */
-import { createServer, type Server } from 'node:net';
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { AccessControl, Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
-import { listenAt } from '../../io/transport/listen-at.ts';
+import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
@@ -49,14 +47,12 @@ const HEADER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>
 ]);
 
 export class EtcdServer {
-  readonly #server: Server;
+  readonly #listener: TcpListener;
   readonly #grpc: GrpcServer;
-  readonly #secure: SecureAccept;
   readonly #http: ReturnType<typeof createGateway>;
   readonly #unsubscribe: readonly (() => void)[];
-  #local: Endpoint;
 
-  private constructor({ handle, store, access, endpoint, metrics, identity, failures, admit }: EtcdServerOptions) {
+  private constructor({ handle, store, access, metrics, identity, failures, admit }: EtcdServerOptions) {
     const writer = new MessageWriter();
     const view = handle.view();
     const header = new ReplyHeader(view);
@@ -65,7 +61,6 @@ export class EtcdServer {
       access,
       methodsOf,
     );
-    this.#local = endpoint;
     this.#http = createGateway({
       methods,
       pages: pagesOf(store, metrics),
@@ -74,17 +69,13 @@ export class EtcdServer {
       reportFailure: failures.reporter('etcd_http'),
     });
     this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
-    this.#secure = new SecureAccept({
-      identity,
+    this.#listener = new TcpListener({
+      admit,
       // Clients of gRPC offer `h2` alone.
-      protocols: ['http/1.1', 'h2'],
+      tls: { identity, protocols: ['http/1.1', 'h2'] },
+      keepAlive: { keepAlive: true },
       accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
     });
-    this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
-      if (admit(socket)) this.#secure.take(socket);
-    });
-    // `listenAt` reports a failure to listen. Any later error is a connection that could not be accepted, such as by EMFILE.
-    this.#server.on('error', () => undefined);
     this.#unsubscribe = [
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {
@@ -107,18 +98,18 @@ export class EtcdServer {
 
   /** The listen address, with the actual port. */
   get local(): Endpoint {
-    return this.#local;
+    return this.#listener.local;
   }
 
   /** Listens at another address; connections stay. */
   async moveTo(endpoint: Endpoint): Promise<void> {
-    this.#local = await listenAt(this.#server, endpoint);
+    await this.#listener.moveTo(endpoint);
   }
 
   async close(): Promise<void> {
     for (const end of this.#unsubscribe) end();
-    this.#server.close();
-    this.#secure[Symbol.dispose]();
+    // The next steps end the open connections.
+    void this.#listener.close();
     this.#http.close();
     await this.#grpc.close(CLOSE_GRACE_MS);
     this.#http.closeAllConnections();

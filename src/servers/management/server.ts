@@ -19,7 +19,8 @@ import type { CallServer } from './call-server.ts';
 import type { Reload } from './rpc.ts';
 import type { WatchLimits } from './handlers/node/watch.ts';
 import { MapHistory } from './map-history.ts';
-import { Listener } from './listener.ts';
+import { TcpListener } from '../../io/transport/tcp-listener.ts';
+import { MalformedConnections } from './malformed-connections.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
@@ -67,7 +68,7 @@ export interface ManagementStats {
 export interface ManagementServer extends AsyncDisposable {
   /** Where it listens: the given host and the bound port. */
   readonly endpoint: Endpoint;
-  /** Moves the listening socket; open calls go on. After a rejection with BindFailedError it listens nowhere. */
+  /** Moves the listening socket; open calls go on. After a rejection with EndpointUnusableError it listens nowhere. */
   moveTo(endpoint: Endpoint): Promise<void>;
   /** Serves a connection that another port of the node has accepted. */
   take(socket: Socket): void;
@@ -78,20 +79,24 @@ export interface ManagementServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Binds and serves. Rejects with BindFailedError, which names endpoint and reason; then nothing is left open. */
+/** Binds and serves. Rejects with EndpointUnusableError, which names endpoint and reason; then nothing is left open. */
 export async function createManagementServer(options: ManagementServerOptions): Promise<ManagementServer> {
   const maps = new MapHistory(options.handle);
   const calls = new LoadedCalls(options, maps);
   try {
     const { endpoint, logger, identity, admit } = options;
-    const listener = await Listener.open({
-      endpoint,
+    const malformed = new MalformedConnections(logger);
+    const listener = new TcpListener({
       accept: (socket) => calls.accept(socket),
-      logger,
-      identity,
       admit,
+      tls: { identity, protocols: ['h2'] },
+      requiresHttp2: true,
+      bindError: { name: 'management-endpoint', code: 'FUNK_BIND_FAILED' },
+      onMalformed: (from, reason) => malformed.record(from, reason),
+      onAcceptError: (error) => logger?.log('warn', 'acceptFailed', { error: error.message }),
     });
-    return new RunningServer({ options, maps, calls, listener });
+    await listener.listen(endpoint);
+    return new RunningServer({ options, maps, calls, listener, malformed });
   } catch (error) {
     maps[Symbol.dispose]();
     throw error;
@@ -168,26 +173,24 @@ interface RunningParts {
   readonly options: ManagementServerOptions;
   readonly maps: MapHistory;
   readonly calls: LoadedCalls;
-  readonly listener: Listener;
+  readonly listener: TcpListener;
+  readonly malformed: MalformedConnections;
 }
 
 class RunningServer implements ManagementServer {
-  #endpoint: Endpoint;
   readonly #parts: RunningParts;
   #closing: Promise<void> | undefined;
 
   constructor(parts: RunningParts) {
     this.#parts = parts;
-    this.#endpoint = { host: parts.options.endpoint.host, port: parts.listener.port };
   }
 
   get endpoint(): Endpoint {
-    return this.#endpoint;
+    return this.#parts.listener.local;
   }
 
-  async moveTo({ host, port }: Endpoint): Promise<void> {
-    await this.#parts.listener.moveTo({ host, port });
-    this.#endpoint = { host, port: this.#parts.listener.port };
+  async moveTo(endpoint: Endpoint): Promise<void> {
+    await this.#parts.listener.moveTo(endpoint);
   }
 
   take(socket: Socket): void {
@@ -199,7 +202,7 @@ class RunningServer implements ManagementServer {
   }
 
   stats(): ManagementStats {
-    const { calls, listener } = this.#parts;
+    const { calls, listener, malformed } = this.#parts;
     return {
       requests: calls.loaded?.requests() ?? [],
       forwarded: calls.loaded?.forwarded ?? 0,
@@ -207,7 +210,7 @@ class RunningServer implements ManagementServer {
       connections: listener.connections,
       connectionsAccepted: listener.accepted,
       connectionsRefused: listener.refused,
-      connectionsMalformed: listener.malformed,
+      connectionsMalformed: malformed.count,
     };
   }
 

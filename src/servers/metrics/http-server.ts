@@ -3,19 +3,16 @@
  * times a minute at most.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Peer } from '../../model/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { SecureAccept } from '../../io/tls/secure-accept.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
-import { listenAt } from '../../io/transport/listen-at.ts';
+import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { AUTHENTICATE, maySeeAll, refusalOfPage } from '../../api/access/page-access.ts';
-import { HttpBindError } from './errors.ts';
 import { type GarbageReason, HttpCounts, type HttpPath } from './http-counts.ts';
 import { knownPath, pageOf, type Page, type PageSources, readinessAlone } from './http-pages.ts';
 import { LeaseWatch } from './lease-watch.ts';
@@ -60,7 +57,7 @@ export interface HttpServerOptions {
 export interface HttpServer extends AsyncDisposable {
   /** The listen address, with the actual port. */
   readonly local: Endpoint;
-  /** Listens at another address; responses under way are completed. Rejects with {@link HttpBindError}: then it listens nowhere. */
+  /** Listens at another address; responses under way are completed. Rejects with EndpointUnusableError: then it listens nowhere. */
   moveTo(endpoint: Endpoint): Promise<void>;
   /** For `ServerStats.http`. */
   stats(): HttpReading;
@@ -80,7 +77,7 @@ const CLOSE_GRACE_MS = 1_000;
 /** Between two log lines about malformed requests; the next one has their number. */
 const GARBAGE_LOG_MS = 10_000;
 
-/** Rejects with {@link HttpBindError}. */
+/** Rejects with EndpointUnusableError. */
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const scrapeList = await ScrapeList.open(options.handle, options.scrapeMemory);
   const running = new RunningServer(options, scrapeList);
@@ -90,20 +87,15 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
 class RunningServer implements HttpServer {
   readonly #options: HttpServerOptions;
   readonly #server: Server;
-  /** The listening socket: the server itself when the node is not secured. */
-  readonly #listening: TcpServer;
-  readonly #secure: SecureAccept;
+  readonly #listener: TcpListener;
   readonly #sources: PageSources;
   readonly #garbage: GarbageLog;
   readonly #counts: HttpCounts = new HttpCounts();
-  readonly #open: Set<Duplex> = new Set();
   readonly #unanswered: WeakMap<Duplex, number> = new WeakMap();
-  #local: Endpoint;
   #closing: Promise<void> | undefined;
 
   constructor(options: HttpServerOptions, scrapeList: ScrapeList) {
     this.#options = options;
-    this.#local = options.endpoint;
     this.#garbage = new GarbageLog(options.logger, options.handle);
     const { handle, metrics, identity, leaselessMs = 0 } = options;
     const lease = new LeaseWatch(handle, leaselessMs);
@@ -115,25 +107,17 @@ class RunningServer implements HttpServer {
       connectionsCheckingInterval: 1_000,
       maxHeaderSize: HEADER_BYTES_MAX,
     });
-    this.#secure = new SecureAccept({
-      identity,
-      protocols: ['http/1.1'],
+    this.#listener = new TcpListener({
+      admit: options.admit,
+      tls: { identity, protocols: ['http/1.1'] },
+      bindError: { name: 'http-endpoint', code: 'FUNK_HTTP_BIND' },
       accept: (socket) => this.#server.emit('connection', socket),
-      onRefused: () => this.#onGarbage('malformed'),
+      onRefused: () => this.#onGarbage('too-many-connections'),
+      onMalformed: () => this.#onGarbage('malformed'),
+      onAcceptError: (error) => options.logger.log('error', 'httpServerFailed', { error: error.message }),
     });
-    const take = (socket: Socket): void => {
-      if (!socket.destroyed) this.#secure.take(socket);
-    };
-    this.#listening = identity === undefined ? this.#server : createTcpServer(take);
     // A server that does not listen checks its time limits only after this event.
-    if (identity !== undefined) this.#server.emit('listening');
-    this.#listening.prependListener('connection', (socket: Socket) => {
-      if (options.admit?.(socket) === false) this.#onGarbage('too-many-connections');
-    });
-    this.#server.on('connection', (socket) => {
-      this.#open.add(socket);
-      socket.once('close', () => this.#open.delete(socket));
-    });
+    this.#server.emit('listening');
     this.#server.on('request', (request, response) => this.#onRequest(request, response));
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket));
     this.#server.on('upgrade', (_request, socket) => this.#refuse(socket, 'upgrade'));
@@ -141,54 +125,52 @@ class RunningServer implements HttpServer {
   }
 
   get local(): Endpoint {
-    return this.#local;
+    return this.#listener.local;
   }
 
   stats(): HttpReading {
-    return this.#counts.reading(this.#open.size);
+    return this.#counts.reading(this.#listener.connections);
   }
 
   async listen(): Promise<HttpServer> {
     try {
-      await this.moveTo(this.#options.endpoint);
+      await this.#listener.listen(this.#options.endpoint);
     } catch (error) {
+      this.#server.close();
       this.#sources.loop.close();
       this.#sources.lease.close();
       await this.#sources.scrapeList.close();
       throw error;
     }
-    this.#listening.on('error', (cause) =>
-      this.#options.logger.log('error', 'httpServerFailed', { error: cause.message }),
-    );
     return this;
   }
 
   async moveTo(endpoint: Endpoint): Promise<void> {
-    this.#local = await listenAt(this.#listening, endpoint).catch((cause: Error) => {
-      throw new HttpBindError(endpoint, cause);
-    });
+    this.#server.closeIdleConnections();
+    await this.#listener.moveTo(endpoint);
   }
 
   close(): Promise<void> {
-    this.#closing ??= new Promise((resolve) => {
-      this.#sources.loop.close();
-      this.#options.console?.close();
-      this.#sources.lease.close();
-      const grace = setTimeout(() => this.#server.closeAllConnections(), CLOSE_GRACE_MS);
-      this.#secure[Symbol.dispose]();
-      this.#listening.close(() => {
-        clearTimeout(grace);
-        resolve(this.#sources.scrapeList.close());
-      });
-      this.#server.closeIdleConnections();
-      // Ends its checks of time limits.
-      if (this.#listening !== this.#server) this.#server.close();
-    });
+    this.#closing ??= this.#stop();
     return this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #stop(): Promise<void> {
+    this.#sources.loop.close();
+    this.#options.console?.close();
+    this.#sources.lease.close();
+    const grace = setTimeout(() => this.#server.closeAllConnections(), CLOSE_GRACE_MS);
+    const connectionsEnded = this.#listener.close();
+    this.#server.closeIdleConnections();
+    // Ends its checks of time limits.
+    this.#server.close();
+    await connectionsEnded;
+    clearTimeout(grace);
+    await this.#sources.scrapeList.close();
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {

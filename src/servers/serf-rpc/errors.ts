@@ -1,18 +1,6 @@
 /** Errors of the Serf agent RPC, with the texts that Serf's clients expect. serf-wire.md 20.4. */
 import { FunkError } from '../../base/errors.ts';
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
-
-/** The listen address cannot be used. Nothing was opened. */
-export class RpcBindError extends FunkError {
-  readonly code = 'FUNK_SERF_RPC_BIND';
-
-  constructor(endpoint: Endpoint, cause: Error) {
-    const { code } = cause as NodeJS.ErrnoException;
-    const why = code === 'EADDRINUSE' ? 'the address is already in use (EADDRINUSE)' : cause.message;
-    super(`the Serf RPC address ${formatEndpoint(endpoint)} could not be bound: ${why}`, { cause });
-  }
-}
 
 export const RPC_ERRORS = {
   unsupportedCommand: 'Unsupported command',

@@ -1,10 +1,10 @@
 /** The RPC server of a Serf agent, so that the `serf` program and other clients of agents work with a node. Off by default. serf-wire.md 20. */
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { AgentEventSource } from '../../model/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AgentFacts } from './agent-stats.ts';
-import { RpcBindError } from './errors.ts';
 import type { LogLines } from './log-lines.ts';
 import { type ResolvedAddresses, RpcCounts, type RpcHost, type RpcStats } from './rpc-host.ts';
 import { Session } from './session.ts';
@@ -44,23 +44,21 @@ const KEEP_ALIVE_MS = 30_000;
 /** Other servers of the node number their queries from 1. */
 const QUERIES_FROM = 2 ** 40;
 
-/** Rejects with {@link RpcBindError}. */
+/** Rejects with EndpointUnusableError. */
 export function createSerfRpcServer(options: SerfRpcOptions): Promise<SerfRpcServer> {
-  return new RunningServer(options).listen();
+  return new RunningServer(options).listen(options.endpoint);
 }
 
 class RunningServer implements SerfRpcServer {
-  readonly #server: Server;
+  readonly #listener: TcpListener;
   readonly #host: RpcHost;
   readonly #sessions: Set<Session> = new Set();
   readonly #unsubscribe: () => void;
-  #local: Endpoint;
   #nextQuery = QUERIES_FROM;
   #closing: Promise<void> | undefined;
 
   constructor(options: SerfRpcOptions) {
     const { handle, authKey, events, facts, log, resolve, leave, reportFailure } = options;
-    this.#local = options.endpoint;
     const nextQuery = (): number => {
       this.#nextQuery += 1;
       return this.#nextQuery;
@@ -87,56 +85,52 @@ class RunningServer implements SerfRpcServer {
       unhear();
       unsubscribe();
     };
-    this.#server = createServer({ keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS, noDelay: true });
-    this.#server.on('connection', (socket) => {
-      if (options.admit?.(socket) === false) this.#host.counts.onCut('tooMany');
-      else this.#onConnection(socket);
+    this.#listener = new TcpListener({
+      admit: options.admit,
+      keepAlive: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      bindError: { name: 'serf-rpc-addr', code: 'FUNK_SERF_RPC_BIND' },
+      accept: (socket) => this.#onConnection(socket),
+      onRefused: () => this.#host.counts.onCut('tooMany'),
+      onAcceptError: (error) => log.note('ERR', 'agent.ipc', error.message),
     });
   }
 
   get local(): Endpoint {
-    return this.#local;
+    return this.#listener.local;
   }
 
   stats(): RpcStats {
     return this.#host.counts.reading(this.#sessions.size);
   }
 
-  listen(): Promise<SerfRpcServer> {
-    const endpoint = this.#local;
-    return new Promise((resolve, reject) => {
-      const failed = (cause: Error): void => {
-        this.#unsubscribe();
-        reject(new RpcBindError(endpoint, cause));
-      };
-      this.#server.once('error', failed);
-      this.#server.listen({ host: endpoint.host, port: endpoint.port, exclusive: true }, () => {
-        this.#server.off('error', failed);
-        this.#server.on('error', (cause) => this.#host.log.note('ERR', 'agent.ipc', cause.message));
-        const bound = this.#server.address();
-        if (bound !== null && typeof bound === 'object') this.#local = { host: bound.address, port: bound.port };
-        resolve(this);
-      });
-    });
+  async listen(endpoint: Endpoint): Promise<SerfRpcServer> {
+    try {
+      await this.#listener.listen(endpoint);
+    } catch (error) {
+      this.#unsubscribe();
+      throw error;
+    }
+    return this;
   }
 
   close(): Promise<void> {
-    this.#closing ??= new Promise((resolve) => {
-      this.#unsubscribe();
-      const grace = setTimeout(() => {
-        for (const session of this.#sessions) session.destroy();
-      }, CLOSE_GRACE_MS);
-      this.#server.close(() => {
-        clearTimeout(grace);
-        resolve();
-      });
-      for (const session of this.#sessions) session.finish();
-    });
+    this.#closing ??= this.#stop();
     return this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #stop(): Promise<void> {
+    this.#unsubscribe();
+    const grace = setTimeout(() => {
+      for (const session of this.#sessions) session.destroy();
+    }, CLOSE_GRACE_MS);
+    const connectionsEnded = this.#listener.close();
+    for (const session of this.#sessions) session.finish();
+    await connectionsEnded;
+    clearTimeout(grace);
   }
 
   #onConnection(socket: Socket): void {

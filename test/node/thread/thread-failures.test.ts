@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { FunkError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
-import { EndpointUnusableError } from '../../../src/io/transport/bind.ts';
+import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { NotLeaderError, UnknownNodeError } from '../../../src/api/handle-errors.ts';
 import { errorFrom, failureOf } from '../../../src/node/thread/thread-failures.ts';
 

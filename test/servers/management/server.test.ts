@@ -15,7 +15,7 @@ import {
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import { connectManagement } from '../../../src/client.ts';
-import { BindFailedError } from '../../../src/api/management/errors.ts';
+import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../peers/peer.ts';
@@ -79,7 +79,8 @@ describe('binding', () => {
       [{ host: '192.0.2.1', port: 7948 }, 'EADDRNOTAVAIL'],
     ] as const) {
       await assert.rejects(createManagementServer({ handle, reportFailure: failTest, endpoint }), (error: unknown) => {
-        assert(error instanceof BindFailedError);
+        assert(error instanceof EndpointUnusableError);
+        assert.equal(error.code, 'FUNK_BIND_FAILED');
         assert.equal(error.reason, reason);
         assert(error.message.includes(`${endpoint.host}:${endpoint.port}`));
         return true;

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
 import { promisify } from 'node:util';
-import { HttpBindError } from '../../../src/servers/metrics/errors.ts';
+import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { formatFor, pageOf, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { LoopWatch } from '../../../src/servers/metrics/loop-watch.ts';
@@ -381,7 +381,10 @@ describe('http: what does not belong there', () => {
         metrics: undefined,
         logger: new LineLogger(),
       }),
-      (error) => error instanceof HttpBindError && error.message.includes(`127.0.0.1:${server.local.port}`),
+      (error) =>
+        error instanceof EndpointUnusableError &&
+        error.code === 'FUNK_HTTP_BIND' &&
+        error.message.includes(`127.0.0.1:${server.local.port}`),
     );
     assert.equal(again.listenerCount, 0);
     await server.close();

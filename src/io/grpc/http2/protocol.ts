@@ -39,6 +39,12 @@ export const ERROR = {
 /** What a client sends first. */
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
+/** Returns whether `bytes` agree with the preface from `offset` on. They may end before or after the preface does. */
+export function matchesPreface(bytes: Buffer, offset = 0): boolean {
+  const size = Math.min(bytes.length, PREFACE.length - offset);
+  return PREFACE.compare(bytes, 0, size, offset, offset + size) === 0;
+}
+
 export const FRAME_HEADER_BYTES = 9;
 /** Payload of one frame, in both directions: the size that every peer must accept. */
 export const FRAME_BYTES_MAX = 16_384;

@@ -1,0 +1,36 @@
+/** The error for an address on which a server cannot listen. */
+import { FunkError } from '../../base/errors.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { isPortUnavailable } from '../platform/ports.ts';
+
+/** Some servers have a code of their own, which is part of the released API. */
+export type BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE' | 'FUNK_BIND_FAILED' | 'FUNK_HTTP_BIND' | 'FUNK_SERF_RPC_BIND';
+
+const EXPLANATIONS: Readonly<Record<string, string>> = {
+  EADDRNOTAVAIL: 'no interface of this machine has that address',
+  EACCES: 'permission denied: ports below 1024 require privileges',
+  ENOTFOUND: 'host not found',
+};
+
+/** An endpoint cannot listen at its address. Nothing was opened. */
+export class EndpointUnusableError extends FunkError {
+  readonly code: BindErrorCode;
+  readonly exitCode = 78;
+  readonly endpoint: Endpoint;
+  /** The system's error code: EADDRINUSE, EADDRNOTAVAIL, EACCES. */
+  readonly reason: string;
+
+  /** `name` is the option that sets the address. */
+  constructor(name: string, endpoint: Endpoint, cause: unknown, code: BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE') {
+    const original = cause instanceof EndpointUnusableError ? cause.cause : cause;
+    const message = original instanceof Error ? original.message : String(original);
+    const reason = (original as NodeJS.ErrnoException).code ?? message;
+    // The Serf RPC port has no default: without its option, the server is disabled.
+    const advice = code === 'FUNK_SERF_RPC_BIND' ? 'choose another' : 'choose another, or omit it to use any free port';
+    const why = isPortUnavailable(cause) ? `the port is already in use: ${advice}` : (EXPLANATIONS[reason] ?? message);
+    super(`${name} ${formatEndpoint(endpoint)}: ${why}`, { cause });
+    this.code = code;
+    this.endpoint = endpoint;
+    this.reason = reason;
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * The listening socket of a server. It limits and counts connections, performs the TLS handshake on a secured node, and
+ * then passes each connection to the server. It takes no part in reading or writing requests.
+ */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from 'node:net';
+import type { AdmitConnection } from '../../model/connection-budget.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { matchesPreface } from '../grpc/http2/protocol.ts';
+import { SecureAccept, type SecureAcceptOptions } from '../tls/secure-accept.ts';
+import { type BindErrorCode, EndpointUnusableError } from './bind-error.ts';
+
+export interface TcpListenerOptions {
+  /** Called for each new connection. */
+  readonly accept: (socket: Socket) => void;
+  /** Limits connections; without it all are accepted. */
+  readonly admit?: AdmitConnection | undefined;
+  /** Without it, or without an identity, the port does not use TLS. */
+  readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'outlastsCertificates'>;
+  readonly keepAlive?: Pick<ServerOpts, 'keepAlive' | 'keepAliveInitialDelay'>;
+  /**
+   * Passes a connection on only after it has started with the HTTP/2 preface; the socket is then paused. This lets the
+   * listener count malformed connections, which gRPC does not report if the client has already closed them.
+   */
+  readonly requiresHttp2?: boolean;
+  /** With it, a failure to bind is an {@link EndpointUnusableError} instead of the system's error. */
+  readonly bindError?: { readonly name: string; readonly code: BindErrorCode };
+  /** Called when `admit` has closed a connection. */
+  readonly onRefused?: () => void;
+  /** Called when a connection has violated TLS or HTTP/2. `from` is the client's `host:port`. */
+  readonly onMalformed?: (from: string, reason: string) => void;
+  /** Called when the system fails to accept a connection, for example with EMFILE. The listener keeps running. */
+  readonly onAcceptError?: (error: Error) => void;
+}
+
+export class TcpListener {
+  readonly #options: TcpListenerOptions;
+  readonly #server: Server;
+  readonly #secure: SecureAccept;
+  readonly #sockets: Set<Socket> = new Set();
+  /** Connections that have sent nothing yet: gRPC does not know them and does not end them. */
+  readonly #silent: Set<Socket> = new Set();
+  #local: Endpoint = { host: '', port: 0 };
+  #accepted = 0;
+  #refused = 0;
+
+  constructor(options: TcpListenerOptions) {
+    this.#options = options;
+    this.#secure = new SecureAccept({
+      ...(options.tls ?? { identity: undefined, protocols: [] }),
+      accept: (socket) => this.#onConnection(socket),
+      onRefused: (from, reason) => options.onMalformed?.(from, reason),
+    });
+    this.#server = createServer({ noDelay: true, ...options.keepAlive }, (socket) => this.take(socket));
+    this.#server.on('error', (error) => {
+      // Otherwise the error is a failure to bind, which `moveTo` reports.
+      if (this.#server.listening) options.onAcceptError?.(error);
+    });
+  }
+
+  /** The listen address, with the actual port. */
+  get local(): Endpoint {
+    return this.#local;
+  }
+
+  /** The number of open connections, not counting those that are still in their TLS handshake. */
+  get connections(): number {
+    return this.#sockets.size;
+  }
+
+  /** Connections taken since the start. */
+  get accepted(): number {
+    return this.#accepted;
+  }
+
+  /** Connections refused because there were too many. */
+  get refused(): number {
+    return this.#refused;
+  }
+
+  /** Starts listening. If that fails, the listener is closed and cannot be used again. */
+  async listen(at: Endpoint): Promise<void> {
+    try {
+      await this.moveTo(at);
+    } catch (error) {
+      await this.close();
+      throw error;
+    }
+  }
+
+  /** Listens on another address and keeps open connections. After a failure it does not listen, but can be moved again. */
+  async moveTo({ host, port }: Endpoint): Promise<void> {
+    const server = this.#server;
+    // The port is free immediately; the event `close` would wait for open connections.
+    if (server.listening) server.close();
+    try {
+      await once(server.listen({ host, port, exclusive: true }), 'listening');
+    } catch (error) {
+      const { bindError } = this.#options;
+      if (bindError === undefined) throw error;
+      throw new EndpointUnusableError(bindError.name, { host, port }, error, bindError.code);
+    }
+    this.#local = { host, port: (server.address() as AddressInfo | null)?.port ?? port };
+  }
+
+  /** A connection to this port, or one of another port that is meant for this server. */
+  take(socket: Socket): void {
+    if (this.#options.admit?.(socket) === false) {
+      this.#refused += 1;
+      this.#options.onRefused?.();
+      return;
+    }
+    this.#accepted += 1;
+    this.#secure.take(socket);
+  }
+
+  /** Accepts no more connections; resolves when the open ones have ended and `connections` is 0. */
+  async close(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#server.close(() => resolve());
+      this.#secure[Symbol.dispose]();
+      for (const socket of this.#silent) socket.destroy();
+    });
+    // The server closes when the last socket is destroyed; the socket's own `close` event comes later.
+    await Promise.all([...this.#sockets].map(closeOf));
+  }
+
+  /** Ends every connection now. */
+  destroyAll(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #onConnection(socket: Socket): void {
+    this.#sockets.add(socket);
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      this.#silent.delete(socket);
+    });
+    if (this.#options.requiresHttp2 === true) this.#awaitPreface(socket);
+    else this.#options.accept(socket);
+  }
+
+  #awaitPreface(socket: Socket): void {
+    const { accept, onMalformed } = this.#options;
+    const from = formatEndpoint({ host: socket.remoteAddress ?? '?', port: socket.remotePort ?? 0 });
+    // Resets by the peer are ignored. HTTP/2 reports protocol errors as errors of the socket.
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code?.startsWith('ERR_HTTP2') === true) onMalformed?.(from, error.message);
+    });
+    this.#silent.add(socket);
+    socket.once('data', (bytes: Buffer) => {
+      this.#silent.delete(socket);
+      if (!matchesPreface(bytes)) {
+        socket.destroy();
+        onMalformed?.(from, 'the connection does not start with the HTTP/2 preface');
+        return;
+      }
+      socket.pause();
+      socket.unshift(bytes);
+      accept(socket);
+    });
+  }
+}
+
+function closeOf(socket: Socket): Promise<void> {
+  return new Promise((resolve) => {
+    socket.once('close', () => resolve());
+  });
+}
