@@ -234,9 +234,9 @@ export class PeerLinks implements AsyncDisposable {
     this.#unsubscribe?.();
     this.#isClosed = true;
     for (const [peer, link] of this.#links) this.#drop(peer, link);
-    const closing = [this.#server.close(0), this.#listener?.close()];
+    const closed = Promise.all([this.#server.close(0), this.#listener?.close()]);
     this.#listener?.destroyAll();
-    await Promise.all(closing);
+    await closed;
   }
 
   /** A connection broke the protocol, at its beginning or later. */
