@@ -11,6 +11,7 @@ import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { ClusterId, NodeId } from '../../src/model/ids.ts';
 import { FakeNodeHandle, fakeMemberId, fakeView } from '../fake-node-handle.ts';
+import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
 import { again } from './funkctl-program.ts';
@@ -34,7 +35,7 @@ describe('funkctl at an endpoint that was not meant', () => {
 
   before(async () => {
     await node.start();
-    while (node.view().state !== 'Operational') await new Promise((resolve) => setTimeout(resolve, 50));
+    await until(() => node.view().state === 'Operational');
   });
   after(() => node.stop());
 

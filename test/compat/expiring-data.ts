@@ -5,10 +5,11 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCredential } from '../../src/client.ts';
+import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
 import { EtcdGateway } from './etcd-gateway.ts';
 import { Findings } from './findings.ts';
-import { NodeRun, type RunResult, run, scratchFolder, until } from './program-runs.ts';
+import { NodeRun, type RunResult, run, scratchFolder } from './program-runs.ts';
 import { freePort } from '../support/ports.ts';
 
 export type Security = 'plain' | 'secured';

@@ -9,7 +9,7 @@ import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode } from '../../src/index.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { connectKvOf } from './build.ts';
 import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts';
 

@@ -1,6 +1,7 @@
 /** Opens copies of all data sets with a build and reads everything back. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
 import { connectKvOf } from './build.ts';
 import {
@@ -19,7 +20,7 @@ import {
   VOTERS,
 } from './data-sets.ts';
 import { Findings } from './findings.ts';
-import { NodeRun, type RunResult, runHosted, scratchFolder, until } from './program-runs.ts';
+import { NodeRun, type RunResult, runHosted, scratchFolder } from './program-runs.ts';
 
 /** One data set of one release, unpacked. */
 interface Opened {

@@ -5,8 +5,8 @@ import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import type { Build } from './build.ts';
 
@@ -208,20 +208,5 @@ export class NodeRun {
     const { code, out, err } = await this.ctl(['--json', ...args]);
     if (code !== 0) throw new Error(`funkctl --json ${args.join(' ')} ended with ${code}: ${err.trim() || out.trim()}`);
     return JSON.parse(out) as T;
-  }
-}
-
-/** Being asked costs a node more than an idle life does. */
-const POLL_MS = 150;
-
-export async function until(
-  what: string,
-  isSo: () => Promise<boolean>,
-  timeoutMs: number = PATIENCE_MS,
-): Promise<void> {
-  const end = performance.now() + timeoutMs;
-  while (!(await isSo())) {
-    if (performance.now() > end) throw new Error(`not within ${timeoutMs / 1000} s: ${what}`);
-    await sleep(POLL_MS);
   }
 }

@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { KvClient } from '../../src/client.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, connectKvOf, openBuild } from './build.ts';
 import {
@@ -28,7 +29,7 @@ import {
   VOTERS,
 } from './data-sets.ts';
 import { Findings } from './findings.ts';
-import { type NodeRun, run, scratchFolder, until } from './program-runs.ts';
+import { type NodeRun, run, scratchFolder } from './program-runs.ts';
 import { SURFACES, surfaceOf } from './surface/surface.ts';
 
 const version = process.argv[2] ?? '';

@@ -1,7 +1,7 @@
 /** Checks that replicas of different versions apply the requests of etcd's clients to the same state. */
+import { until } from '../support/until.ts';
 import type { EtcdGateway } from './etcd-gateway.ts';
 import type { Findings } from './findings.ts';
-import { until } from './program-runs.ts';
 
 interface Response {
   readonly header: { readonly revision: string };

@@ -6,10 +6,10 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../budget.ts';
 import { createPackedProject } from '../install/packed-project.ts';
 import { isInRotation } from '../install/rotation.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName, PATIENCE_MS } from './node-process.ts';
 import { TickingWorkers } from './ticking-workers.ts';
@@ -53,8 +53,7 @@ class Primary implements AsyncDisposable {
   async haveExited(count: number): Promise<void> {
     const isRunning = (worker: Worker): boolean => worker.process.stderr?.readableEnded === false;
     const left = this.#workers.length - count;
-    for (const until = performance.now() + PATIENCE_MS; this.#workers.filter(isRunning).length > left; await sleep(50))
-      assert.ok(performance.now() < until, `${count} workers did not exit`);
+    await until(`${count} workers exit`, () => this.#workers.filter(isRunning).length <= left, PATIENCE_MS);
     this.#workers.splice(0, this.#workers.length, ...this.#workers.filter(isRunning));
   }
 
@@ -71,8 +70,7 @@ class Primary implements AsyncDisposable {
 
   async hasDirectories(count: number): Promise<void> {
     const last = join(this.project, 'state', 'funknode', this.#clusterName, String(count));
-    for (const until = performance.now() + PATIENCE_MS; !existsSync(last); await sleep(50))
-      assert.ok(performance.now() < until, `${last} was not created`);
+    await until(`${last} is created`, () => existsSync(last), PATIENCE_MS);
   }
 
   async settled(voters?: number): Promise<void> {

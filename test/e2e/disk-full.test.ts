@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../support/until.ts';
 import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { funkctl, funknode, kill } from './program-runs.ts';
 import { skipWithoutMounts, SmallDisk } from './small-disk.ts';
@@ -26,14 +27,6 @@ async function leadToAndFro(through: NodeProcess, until: () => boolean): Promise
 
 async function statusOf(node: NodeProcess): Promise<{ readonly room: string; commitIndex: number; leaderId: string }> {
   return (await (await node.client()).status()).status;
-}
-
-async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 60_000;
-  while (!(await holds())) {
-    assert.ok(performance.now() < deadline, what);
-    await sleep(50);
-  }
 }
 
 describe('R-7: a disk that is full under one of three voters', { skip: skipWithoutMounts() }, () => {

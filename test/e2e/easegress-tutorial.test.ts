@@ -10,15 +10,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connectManagement } from '../../src/client.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { FUNKCTL, MAIN } from './node-process.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
-
-const PATIENCE_MS = 120_000;
-const POLL_MS = 1_000;
 
 /** The commands of the tutorial for the first machine and for the secondary. */
 const FIRST = `funknode \\
@@ -126,17 +123,15 @@ async function untilThere(
   at: { readonly host: string; readonly port: number },
   wanted: { readonly members: number; readonly voters: number },
 ): Promise<void> {
-  const until = performance.now() + PATIENCE_MS;
-  for (let seen = 'nobody'; ; await sleep(POLL_MS)) {
+  await until(`the cluster has ${JSON.stringify(wanted)}`, async () => {
     try {
       using node = await connectManagement(at);
       const { members } = await node.members();
       const voters = members.filter(({ role }) => role === 'Leader' || role === 'Follower');
-      if (members.length === wanted.members && voters.length === wanted.voters) return;
-      seen = members.map(({ name, role }) => `${name} ${role}`).join();
+      if (members.length === wanted.members && voters.length === wanted.voters) return true;
+      return members.map(({ name, role }) => `${name} ${role}`).join();
     } catch (error) {
-      seen = String(error);
+      return String(error);
     }
-    assert(performance.now() < until, `wanted ${JSON.stringify(wanted)}, and there is ${seen}`);
-  }
+  });
 }

@@ -10,7 +10,7 @@ import { AwkwardValues, FRAMING_HEADER_SETS, fuzzSeeds, type Header, nested } fr
 import { EtcdCluster } from '../fuzz/etcd-cluster.ts';
 import { type EtcdRequest, generateRequest, type Path, putAll } from '../fuzz/etcd-requests.ts';
 import { type Answer, type Exchange, exchange } from '../fuzz/etcd-transports.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 
 const REQUESTS_PER_SEED: number = budget({ full: 50, long: 300 });

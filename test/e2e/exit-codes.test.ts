@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { Agent, request } from 'node:http';
 import { describe, it } from 'node:test';
-import { until } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 
 async function startWith(scratch: Scratch, failure: string): Promise<NodeProcess> {

@@ -8,7 +8,7 @@ import { Client, credentials, type ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CONTRACT } from '../servers/management/clusterfunk-contract.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 
 interface Fault {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
-import { until } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 
 const LIMITED: readonly string[] = ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FunkError } from '../../src/base/errors.ts';
 import { type Coordination, coordination, type Hold } from '../../src/recipes.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { PATIENCE_MS } from './node-process.ts';
 import { SeverableLine } from './severable-line.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 
 const IDS: readonly string[] = ['n1', 'n2', 'n3'];

@@ -1,7 +1,7 @@
 /** Asks every node again and again whether it owns a sample of shards, and finds out from the answers whether two ever did at once. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient } from '../../src/client.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import type { NodeProcess } from './node-process.ts';
 
 /** A question to one node about one shard. Somewhere between the two instants the answer was true. */

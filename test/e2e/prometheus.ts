@@ -5,8 +5,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { PeerProcess, peerOrSkip, until } from '../peers/peer.ts';
+import { PeerProcess, peerOrSkip } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import type { NodeProcess } from './node-process.ts';
 
 const PATIENCE_MS = 45_000;

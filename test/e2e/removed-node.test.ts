@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 import { kill } from './program-runs.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';

@@ -1,8 +1,8 @@
 /** The server behind `--join` is stopped and replaced by an empty one, which knows none of the nodes that had joined. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { until } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch, settled } from './node-process.ts';
 import { funkctlAgain } from './program-runs.ts';
 

@@ -21,7 +21,7 @@ import { after, before, describe, it } from 'node:test';
 import { StorageError, walDump } from '../../src/offline.ts';
 import { batchSize } from '../../src/wire/raft/batch.ts';
 import { budget } from '../budget.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { distribution, freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { funkctl, funkctlAgain, funknode, funknodeAgain, kill } from './program-runs.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';

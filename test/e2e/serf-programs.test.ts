@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { skipWithout, until, withQueryRetries } from '../peers/peer.ts';
+import { skipWithout, withQueryRetries } from '../peers/peer.ts';
 import { type AgentMember, SerfAgent } from '../peers/serf-agent.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName, isOfStrangers, type NodeProcess, Scratch, settled } from './node-process.ts';
 
 /** The nodes run together so long without a warning in any log. */

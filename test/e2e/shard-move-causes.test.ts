@@ -1,7 +1,7 @@
 /** Real nodes mark a drained member, and every node reports the cause of each shard move. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
@@ -48,7 +48,7 @@ async function exercise(isSecured: boolean): Promise<void> {
   const restart = (): void => {
     n3 = scratch.start({ id: 'n3', cluster, args });
   };
-  while (JSON.parse(await funkctl(n2, 'status', '--json')).voterCount < 3) await sleep(100);
+  await until('three nodes vote', async () => JSON.parse(await funkctl(n2, 'status', '--json')).voterCount >= 3);
 
   await expectCause('drained', 'drain', () => funkctl(n1, 'drain', 'n3'));
   for (const command of ['members', 'nodes', 'top']) assert.match(await funkctl(n2, command), /n3 .*alive,drained/);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { FunkNode, type NodeOptions, TagsTooLargeError } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { freshClusterName } from './node-process.ts';
 
 const COUNT = 60;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../support/until.ts';
 import { PATIENCE_MS } from './node-process.ts';
 
 /** Each tick also increments a key, so a lost write shows as a count that does not rise. It then takes a while, so most kills interrupt a run. */
@@ -59,7 +59,7 @@ export class TickingWorkers {
   /** Waits until these processes are the cluster's only live members and all own shards, and a tick has run since the call. */
   async settled(pids: readonly number[], voters?: number): Promise<void> {
     const since = Date.now();
-    for (const until = performance.now() + PATIENCE_MS; ; await sleep(200)) {
+    const check = (): true | string => {
       const entries = this.#read().filter(({ time }) => time > since);
       const views = pids.map((pid) =>
         entries.filter((entry) => entry.kind === 'view').findLast((view) => view.pid === pid),
@@ -71,9 +71,9 @@ export class TickingWorkers {
           view.owners === pids.length &&
           view.voters === (voters ?? view.voters),
       );
-      if (isSettled && entries.some(({ kind }) => kind === 'count')) return;
-      assert.ok(performance.now() < until, `${pids.length} workers did not settle: ${JSON.stringify(views)}`);
-    }
+      return (isSettled && entries.some(({ kind }) => kind === 'count')) || JSON.stringify(views);
+    };
+    await until(`${pids.length} workers settle`, check, PATIENCE_MS);
   }
 
   /** Asserts one cluster, no repeated tick, rising tokens and no lost write. Returns the longest time before a tick that ran after `since`, in milliseconds. */

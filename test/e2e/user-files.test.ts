@@ -4,7 +4,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { runProgram, skipWithout, until } from '../peers/peer.ts';
+import { runProgram, skipWithout } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import { FUNKCTL, freshClusterName, PATIENCE_MS, Scratch } from './node-process.ts';
 

@@ -14,7 +14,8 @@ import {
   type Scratch,
   type StartOptions,
 } from '../e2e/node-process.ts';
-import { runProgram, until } from '../peers/peer.ts';
+import { runProgram } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 
 /** Longer timeouts: large results must not cause elections on a busy machine. */
 const STEADY: readonly string[] = ['--raft-profile', 'steady'];

@@ -25,8 +25,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { skipWithout, until } from '../peers/peer.ts';
+import { skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { createPackedProject } from './packed-project.ts';
 

@@ -9,8 +9,9 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlin
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { programPath, skipWithout, until } from '../peers/peer.ts';
+import { programPath, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { ROOT, trackedPaths } from '../tools/source-tree.ts';
 
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];

@@ -6,11 +6,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Namespaces, namespaceOf, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { PATIENCE_MS } from '../e2e/node-process.ts';
 import { TickingWorkers } from '../e2e/ticking-workers.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { createPackedProject } from './packed-project.ts';
 import { isInRotation } from './rotation.ts';
@@ -38,11 +38,11 @@ if (isInRotation('pm2'))
       const start = (): ChildProcess => spawn('ip', args, { ...options, stdio: 'ignore' });
       const awaitOutput = async (expected: RegExp, ...words: readonly string[]): Promise<void> => {
         const command = [...inNamespace, 'node_modules/.bin/funkctl', '--interface', '127.0.0.1', ...words];
-        for (const until = performance.now() + PATIENCE_MS; ; await sleep(500)) {
+        const check = async (): Promise<true | string> => {
           const output = await promisify(execFile)('ip', command, options).then(({ stdout }) => stdout, String);
-          if (expected.test(output)) return;
-          assert.ok(performance.now() < until, output);
-        }
+          return expected.test(output) || output;
+        };
+        await until(`funkctl prints ${expected}`, check, PATIENCE_MS);
       };
       const three = [start(), start(), start()];
       await awaitOutput(/^Voters: +3\b/m, 'status');

@@ -29,6 +29,7 @@ import {
 } from '../../src/index.ts';
 import { Peers } from '../../src/core/cluster/peers/peers.ts';
 import { ThreadNode } from '../../src/node/thread/thread-node.ts';
+import { until } from '../support/until.ts';
 
 const PATIENCE_MS = 60_000;
 let clusters = 0;
@@ -44,15 +45,6 @@ async function operational(more: NodeOptions = {}, hooks: FunkNodeHooks = {}): P
   await node.start();
   await firstValueFrom(node.streams.states.pipe(filter((state) => state === 'Operational')));
   return node;
-}
-
-/** Polls, for what is seen from elsewhere has no event of its own here. */
-async function until(what: string, isTrue: () => boolean): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS;
-  while (!isTrue()) {
-    if (performance.now() > deadline) assert.fail(`not in time: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
 }
 
 /** A busy application: nothing else happens in this thread. */
@@ -87,7 +79,7 @@ for (const thread of ['own', 'caller'] as const) {
       const backup = await node.handle.backup();
       assert.deepEqual([backup.takenBy, backup.shardCount], ['a', 10_000]);
 
-      await until('the tag and the endpoint are told', () => events.some(({ kind }) => kind === 'endpointChanged'));
+      await until(() => events.some(({ kind }) => kind === 'endpointChanged'));
       end();
       await node.stop();
       assert.deepEqual([node.state, node.owns(17), node.view().holdsLease], ['Stopping', undefined, false]);
@@ -210,16 +202,16 @@ for (const thread of ['own', 'caller'] as const) {
         options({ thread, clusterName, nodeId: 'b', bootstrap: false, join: formatEndpoint(gossip) }),
       );
       await b.start();
-      await until('a is asked', () => asked.length > 0);
+      await until(() => asked.length > 0);
       assert.deepEqual([asked[0]?.shards, asked[0]?.owned], [5_000, false]);
       const { leftMs } = asked[0] ?? { leftMs: 0 };
       assert.ok(leftMs > 1_000 && leftMs <= 24_000, `${leftMs} ms were left`);
       const mine = (node: FunkNode): number =>
         Array.from({ length: 10_000 }, (_, shard) => node.owns(shard)).filter((owned) => owned !== undefined).length;
-      await until('a serves the rest', () => mine(a) === 5_000);
+      await until(() => mine(a) === 5_000);
       assert.equal(mine(b), 0);
       release();
-      await until('b serves the others', () => mine(b) === 5_000);
+      await until(() => mine(b) === 5_000);
       await Promise.all([a.stop(), b.stop()]);
     });
 
@@ -253,7 +245,7 @@ for (const thread of ['own', 'caller'] as const) {
         },
       });
       await b.start();
-      await until('b has its half', () => taken.size === 5_000);
+      await until(() => taken.size === 5_000);
       assert.deepEqual(given, ['5000']);
       for (const { shard, from, state } of taken.values()) {
         assert.deepEqual([from?.node, from?.epoch], ['a', epoch]);
@@ -263,7 +255,7 @@ for (const thread of ['own', 'caller'] as const) {
       assert.deepEqual([a.owns(first), b.owns(first)], [undefined, undefined], 'nobody serves what b still loads');
       assert.equal(b.handle.stats().sharding.shardsLoading, 5_000);
       ready();
-      await until('b serves its half', () => b.owns(first) !== undefined);
+      await until(() => b.owns(first) !== undefined);
       await Promise.all([a.stop(), b.stop()]);
     });
 
@@ -279,7 +271,7 @@ for (const thread of ['own', 'caller'] as const) {
         },
       );
       assert.equal(node.owns(17), undefined);
-      await until('it is served', () => node.owns(17) !== undefined);
+      await until(() => node.owns(17) !== undefined);
       assert.equal(asked, 2);
       await node.stop();
     });
@@ -327,7 +319,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     const first = firstValueFrom(node.streams.states.pipe(take(1), toArray()));
     node.streams.states.subscribe((state) => states.push(state));
     node.streams.events.subscribe(({ kind }) => events.push(kind));
-    await until('operational', () => states.includes('Operational'));
+    await until(() => states.includes('Operational'));
     assert.deepEqual(await first, states.slice(0, 1));
     assert.deepEqual(states, [...new Set(states)]);
     if (states[0] === 'Operational') assert.equal(events.includes('stateChanged'), false, events.join(' '));
@@ -359,7 +351,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       out += bytes.toString();
     });
     // From the first sign of b on this thread does nothing but ask. Were it to release, b would serve at once.
-    await until('b joined', () => a.members.length === 2);
+    await until(() => a.members.length === 2);
     let servedLast = 0;
     const shards = Array.from({ length: 10_000 }, (_, shard) => shard);
     let served = shards;
@@ -369,11 +361,11 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       if (now.length < served.length && served.length === 10_000) servedLast = a.now();
       served = now;
     }
-    await until('b serves', () => out.includes('\n'));
+    await until(() => out.includes('\n'));
     const { at, shard } = JSON.parse(out) as { at: number; shard: number };
     // Both read CLOCK_MONOTONIC of one machine.
     if (servedLast > 0) assert.ok(at > servedLast, `b served shard ${shard} at ${at}, a until ${servedLast}`);
-    await until('they share', () => shards.filter((each) => a.owns(each) !== undefined).length === 5_000);
+    await until(() => shards.filter((each) => a.owns(each) !== undefined).length === 5_000);
     b.stdin.write('stop\n');
     await once(b, 'exit');
     await a.stop();
@@ -401,7 +393,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     await node.start();
     const handle = node.handle;
     assert.ok(handle !== undefined);
-    await until('it serves', () => handle.owns(17 as ShardId) !== undefined);
+    await until(() => handle.owns(17 as ShardId) !== undefined);
     const query = handle.gossip({
       kind: 'query',
       query: 1,
@@ -423,7 +415,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       assert.ok(handle !== undefined);
       // No argument makes the core stumble: the mistake is planted.
       handle.discovered({ gossip: [], searched: false });
-      await until('it has stopped', () => told.at(-1)?.kind === 'stopped');
+      await until(() => told.at(-1)?.kind === 'stopped');
       const last = told.at(-1);
       assert.ok(last?.kind === 'stopped' && last.exitCode === 70);
       assert.match(last.reason, /the node loop failed: TypeError: a planted mistake/);

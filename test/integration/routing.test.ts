@@ -5,6 +5,7 @@ import { filter, firstValueFrom, timeout } from 'rxjs';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
 import { WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { until } from '../support/until.ts';
 
 const PATIENCE_MS = 60_000;
 const SHARDS = 100;
@@ -88,7 +89,7 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
       await c.start(3);
       await a.settled(3);
       // Calls for the shards that have moved come by in their turn.
-      while (through.routing.connections < 2) await new Promise((resolve) => setTimeout(resolve, 10));
+      await until(() => through.routing.connections >= 2);
       await b.stop();
       await a.settled(2);
       await c.stop();

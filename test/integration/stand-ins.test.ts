@@ -14,7 +14,7 @@ import type { NodeView } from '../../src/model/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 
 class Machine implements AsyncDisposable {
   readonly clusterName: string = freshClusterName();

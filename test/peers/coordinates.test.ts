@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { runProgram, skipWithout, until } from './peer.ts';
+import { runProgram, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 

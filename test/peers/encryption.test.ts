@@ -7,8 +7,9 @@ import { after, before, describe, it } from 'node:test';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { pause, skipWithout, until } from './peer.ts';
+import { pause, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 

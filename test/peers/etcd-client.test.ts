@@ -6,8 +6,9 @@ import type { StoreOperation } from '../../src/model/kv.ts';
 import { EtcdStore } from '../../src/recipes/etcd-store.ts';
 import { deleting, putting, reading, type StoreWatchOutcome } from '../../src/recipes/store.ts';
 import { Scratch } from '../e2e/node-process.ts';
+import { until } from '../support/until.ts';
 import { EtcdMembers } from './etcd-members.ts';
-import { peerOrSkip, until } from './peer.ts';
+import { peerOrSkip } from './peer.ts';
 
 const ROOT_USER: readonly string[] = ['--user', 'root:secret'];
 /** A JavaScript number cannot hold this ID. etcd's own lease IDs are as large. */

@@ -1,6 +1,7 @@
 /** Members of a real etcd on loopback, each a process that can be stopped, hung and started again. */
 import { join } from 'node:path';
-import { PeerProcess, runProgram, until } from './peer.ts';
+import { until } from '../support/until.ts';
+import { PeerProcess, runProgram } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 
 const PATIENCE_MS = 30_000;

@@ -9,9 +9,10 @@ import { budget } from '../budget.ts';
 import { DrivenStore, type SeenWatch } from '../core/kv/driven-store.ts';
 import { type StoreStep, StoreSteps } from '../core/kv/store-steps.ts';
 import { Scratch } from '../e2e/node-process.ts';
+import { until } from '../support/until.ts';
 import { answerOf, eventOf, type Json, requestOf, watchOf } from './etcd-json.ts';
 import { EtcdMembers } from './etcd-members.ts';
-import { pause, peerOrSkip, until } from './peer.ts';
+import { pause, peerOrSkip } from './peer.ts';
 
 const SEEDS: number = budget({ full: 20, long: 200 });
 const FIRST_SEED = Number(process.env['FUNKNODE_SEED'] ?? 1);

@@ -7,7 +7,8 @@ import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { freshClusterName } from '../e2e/node-process.ts';
-import { skipWithout, until } from './peer.ts';
+import { until } from '../support/until.ts';
+import { skipWithout } from './peer.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 /** Tags that only funknodes have. */

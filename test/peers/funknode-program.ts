@@ -4,7 +4,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connectManagement, type ManagementClient } from '../../src/client.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
-import { PeerProcess, until } from './peer.ts';
+import { until } from '../support/until.ts';
+import { PeerProcess } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 
 export const FUNKNODE: string = fileURLToPath(new URL('../../cmd/funknode/start.js', import.meta.url));

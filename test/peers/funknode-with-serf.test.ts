@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { pause, skipWithout, until } from './peer.ts';
+import { pause, skipWithout } from './peer.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 const QUIET_MS = budget({ full: 3_000, long: 600_000 });

@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
-import { pause, PeerProcess, runProgram, skipWithout, until, withQueryRetries } from './peer.ts';
+import { until } from '../support/until.ts';
+import { pause, PeerProcess, runProgram, skipWithout, withQueryRetries } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { FUNKNODE } from './funknode-program.ts';
 

@@ -91,24 +91,6 @@ export class PeerProcess {
   }
 }
 
-/** Pause between two questions, which grows: for many of them a process is started each time. */
-const PAUSE_MS = { first: 100, growth: 1.3, most: 1_000 };
-
-/** Asks again and again until the answer is what is wanted; fails with the last answer when time is up. */
-export async function until(
-  what: string,
-  question: () => Promise<string | true> | string | true,
-  timeoutMs: number,
-): Promise<void> {
-  const end = performance.now() + timeoutMs;
-  for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(pauseMs * PAUSE_MS.growth, PAUSE_MS.most)) {
-    const answer = await question();
-    if (answer === true) return;
-    if (performance.now() > end) throw new Error(`${what}: not within ${timeoutMs} ms; last: ${answer}`);
-    await pause(pauseMs);
-  }
-}
-
 export async function pause(ms: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -5,13 +5,13 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { describe, it } from 'node:test';
 import { createHttpServer, type HttpServer } from '../../src/servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../../src/servers/metrics/node-metrics.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { countingStats, LineLogger, sampleMetrics } from '../servers/metrics/sample-node.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 import { peerOrSkip } from './peer.ts';
 import { failTest } from '../fake-failures.ts';
 
@@ -84,12 +84,14 @@ async function ask<Data>(base: string, path: string): Promise<Data | undefined> 
   }
 }
 
-async function until<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
-  for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await pause(200)) {
-    const found = await look();
-    if (found !== undefined) return found;
-  }
-  throw new Error(`never: ${what}`);
+async function firstResult<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
+  let found: Value | undefined;
+  const isFound = async (): Promise<boolean> => {
+    found = await look();
+    return found !== undefined;
+  };
+  await until(what, isFound, PATIENCE_MS);
+  return found as Value;
 }
 
 function vectorOf(base: string, query: string): Promise<Vector | undefined> {
@@ -142,7 +144,7 @@ describe('peers: Prometheus', () => {
       log = (log + String(chunk)).slice(-20_000);
     });
     try {
-      const targets = await until('three healthy targets', async () => {
+      const targets = await firstResult('three healthy targets', async () => {
         const found = await ask<{ activeTargets: Target[] }>(base, '/api/v1/targets');
         const active = found?.activeTargets ?? [];
         return active.length === 3 && active.every(({ health }) => health === 'up') ? active : undefined;
@@ -158,7 +160,7 @@ describe('peers: Prometheus', () => {
         ['', '', ''],
       );
 
-      const operational = await until('three nodes in state Operational', async () => {
+      const operational = await firstResult('three nodes in state Operational', async () => {
         const vector = await vectorOf(base, 'funknode_node_state{state="Operational"} == 1');
         return vector?.result.length === 3 ? vector : undefined;
       });
@@ -174,14 +176,20 @@ describe('peers: Prometheus', () => {
       assert.equal(typed?.['funknode_node_state']?.[0]?.type, 'gauge');
 
       const quantile = 'histogram_quantile(0.5, funknode_storage_sync_duration_seconds_bucket{node="n2"})';
-      const median = await until('a quantile of the disk', async () => (await vectorOf(base, quantile))?.result[0]);
+      const median = await firstResult(
+        'a quantile of the disk',
+        async () => (await vectorOf(base, quantile))?.result[0],
+      );
       assert.ok(Number(median.value[1]) > 0.001 && Number(median.value[1]) < 0.01, String(median.value[1]));
 
       const counter = await vectorOf(base, 'funknode_swim_probes_total');
       assert.equal(counter?.result.length, 3, 'a counter keeps its name through OpenMetrics');
 
       await trio.fail(2);
-      const down = await until('an alert on what is down', async () => (await vectorOf(base, 'up == 0'))?.result[0]);
+      const down = await firstResult(
+        'an alert on what is down',
+        async () => (await vectorOf(base, 'up == 0'))?.result[0],
+      );
       assert.equal(down.metric['node'], 'n3');
     } finally {
       await stop(child);

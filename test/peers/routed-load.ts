@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
-import { until } from './peer.ts';
+import { until } from '../support/until.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/routed-counter.js', import.meta.url));
 const ASK_EVERY_MS = 20;

@@ -1,6 +1,7 @@
 /** A real `serf agent` on loopback, controlled by the real command line. */
 import { formatEndpoint, type Endpoint } from '../../src/model/endpoint.ts';
-import { PeerProcess, runProgram, until } from './peer.ts';
+import { until } from '../support/until.ts';
+import { PeerProcess, runProgram } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 
 export interface AgentMember {

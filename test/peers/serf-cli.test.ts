@@ -8,8 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { pause, skipWithout, until } from './peer.ts';
+import { pause, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 import {

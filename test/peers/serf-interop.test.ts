@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
 import { budget } from '../budget.ts';
+import { until } from '../support/until.ts';
 import { SerfOnSockets } from './serf-on-sockets.ts';
-import { pause, PeerProcess, skipWithout, until } from './peer.ts';
+import { pause, PeerProcess, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 

@@ -6,8 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { skipWithout, until } from './peer.ts';
+import { skipWithout } from './peer.ts';
 import { SerfAgent } from './serf-agent.ts';
 
 describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {

@@ -4,8 +4,9 @@ import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { freshClusterName } from '../e2e/node-process.ts';
+import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
-import { runProgram, skipWithout, until } from './peer.ts';
+import { runProgram, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 

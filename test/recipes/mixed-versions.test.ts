@@ -9,7 +9,7 @@ import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
 import { releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 
 it('processes of 0.2.0 and of this version share schedules and queues', async (t) => {
   const build = releasedBuildOrSkip(t, '0.2.0');

@@ -6,8 +6,9 @@ import { describe, it } from 'node:test';
 import { coordination } from '../../src/recipes.ts';
 import { freshClusterName, PATIENCE_MS, Scratch } from '../e2e/node-process.ts';
 import { funkctl, funknode, kill } from '../e2e/program-runs.ts';
-import { PeerProcess, runProgram, skipWithout, until } from '../peers/peer.ts';
+import { PeerProcess, runProgram, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
 
 /** Long enough for the leases to survive the restore, which is the harder case. */
 const TTL_MS = 30_000;

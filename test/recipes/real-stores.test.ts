@@ -11,7 +11,8 @@ import { coordination } from '../../src/recipes.ts';
 import { Scratch } from '../e2e/node-process.ts';
 import { SeverableLine } from '../e2e/severable-line.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
-import { PeerProcess, skipWithout, until } from '../peers/peer.ts';
+import { PeerProcess, skipWithout } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 /** The shortest that etcd grants. */

@@ -9,7 +9,7 @@ import { connectManagement, type Credential, logIn, type ManagementClient, readC
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { readCredentials, storeCredential } from '../../src/io/tls/credential-file.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
-import { until } from '../peers/peer.ts';
+import { until } from '../support/until.ts';
 
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const folder = mkdtempSync(join(tmpdir(), 'funknode-recipes-'));

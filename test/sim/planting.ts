@@ -33,7 +33,7 @@ export function plant(change: Change): string {
 export function copyBuilt(parts: readonly string[]): string {
   const folder = mkdtempSync(join(tmpdir(), 'funknode-planted-'));
   folders.push(folder);
-  for (const part of parts) {
+  for (const part of [...parts, 'test/support']) {
     mkdirSync(join(folder, part), { recursive: true });
     cpSync(join(built, part), join(folder, part), {
       recursive: true,

@@ -18,15 +18,11 @@ import { fakeShardMap } from '../../fake-node-handle.ts';
 import { FakeCluster } from '../../servers/routing/fake-cluster.ts';
 import { WordClient, type WordServer, wordServers } from '../../servers/routing/grpc-rig.ts';
 import { RecordedSpans, type RecordedSpan } from '../../servers/routing/recorded-spans.ts';
+import { until } from '../../support/until.ts';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const SENT = { traceparent: `00-${TRACE}-b7ad6b7169203331-01`, tracestate: 'vendor=1' };
 const shardOf = ({ url = '' }: { readonly url?: string | undefined }): number => Number(url.split(/[/?]/)[1]);
-
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await settled();
-}
 
 function parentOf(span: RecordedSpan | undefined): string | undefined {
   return span?.parentSpanContext?.spanId;

@@ -9,7 +9,7 @@ import {
   CLUSTER_SCHEME,
   serveClusterScheme,
 } from '../../../src/client/routing/cluster-resolver.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { type EchoClient, echoClient, EchoServer, say as sayTo, type Said } from './echo-server.ts';
 import { FakeSource } from './fake-source.ts';
 

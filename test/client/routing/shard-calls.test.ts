@@ -6,6 +6,7 @@ import { credentials, Metadata, status } from '@grpc/grpc-js';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { ShardCalls, type ShardCallsOptions } from '../../../src/client/routing/shard-calls.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
+import { until } from '../../support/until.ts';
 import { type EchoClient, echoClient, EchoServer, say as sayTo, type Said } from './echo-server.ts';
 import { FakeSource } from './fake-source.ts';
 
@@ -309,7 +310,7 @@ describe('an owner that dies', () => {
           resolve({ code: (error as { code?: number } | null)?.code ?? status.OK, by: answer.split(':')[0] ?? '' }),
         );
       });
-      while (a.handled === 0) await sleep(10);
+      await until(() => a.handled > 0);
       a.kill();
       show(at, ['b'], 50);
       const { code, by } = await answered;

@@ -4,10 +4,11 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../support/until.ts';
 import type { Build } from '../build.ts';
 import { DATA, type NodeStatusJson, unpack } from '../data-sets.ts';
 import { EtcdGateway } from '../etcd-gateway.ts';
-import { NodeRun, run, until } from '../program-runs.ts';
+import { NodeRun, run } from '../program-runs.ts';
 import { freePort } from '../../support/ports.ts';
 import type { Surface } from './surface.ts';
 

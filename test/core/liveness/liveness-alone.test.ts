@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { LivenessSettingsError } from '../../../src/core/liveness/errors.ts';
 import { LivenessChecker } from '../../../src/node/library/liveness-checker.ts';
 import { LivenessEndpoint } from '../../../src/node/library/liveness-endpoint.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 
 /** What clusterfunk's endpoint does: two bytes of any packet go back. */
 async function clusterfunkEndpoint(): Promise<{ readonly port: number; readonly stop: () => Promise<void> }> {
@@ -38,7 +38,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
       checker.onAlive((id) => dead.delete(id));
       checker.add('one', first.local);
       checker.add('other', other.local);
-      while (checker.stats.echoesReceived < 10) await new Promise((resolve) => setTimeout(resolve, 10));
+      await until(() => checker.stats.echoesReceived >= 10);
       await first.stop();
       await until('only the stopped one is dead', () => [...dead].join() === 'one' || [...dead].join(), 15_000);
       const again = await LivenessEndpoint.start(first.local);
@@ -57,7 +57,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
       const dead: string[] = [];
       checker.onDead((id) => dead.push(id));
       checker.add('theirs', `127.0.0.1:${theirs.port}`);
-      while (checker.stats.echoesReceived < 20) await new Promise((resolve) => setTimeout(resolve, 10));
+      await until(() => checker.stats.echoesReceived >= 20);
       assert.deepEqual(dead, []);
       assert.equal(checker.stats.dropped, 0);
     } finally {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KvEvent } from '../../../src/model/kv.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { EtcdLoadClient, RenewedKey, type Seen, WatchedLog } from '../etcd-clients.ts';
 import { KvLoad } from '../kv-load.ts';
 import { LockRivals } from '../lock-rivals.ts';

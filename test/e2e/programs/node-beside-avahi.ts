@@ -2,7 +2,8 @@
  * Runs a real node beside a running Avahi daemon, and prints as JSON what `avahi-browse` resolves while it runs, after it has left,
  * and where the node said that it listens. Argument: the address to run on.
  */
-import { runProgram, until } from '../../peers/peer.ts';
+import { runProgram } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { freshClusterName, Scratch, settled } from '../node-process.ts';
 
 const [address = ''] = process.argv.slice(2);

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { addressOf, cutOff, MIDDLE, reconnect, namespaceOf } from '../network-namespaces.ts';
 import { freshClusterName } from '../node-process.ts';
 import { type OwnedSpan, WriterRegister, WRITTEN_SHARDS } from '../writer-register.ts';

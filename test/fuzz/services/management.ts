@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
 import { PATIENCE_MS } from '../../e2e/node-process.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import type { AwkwardValues, Header } from '../awkward-values.ts';
 import { generateRequest, PROTO_METHODS, type ProtoMethod } from './proto-requests.ts';
 import { PORTS, type Target, type TargetNode } from './target.ts';

@@ -10,7 +10,7 @@ import type { Credential } from '../../../src/io/tls/credential-file.ts';
 import { clusterTls } from '../../../src/io/tls/secure-options.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
 import { type NodeProcess, PATIENCE_MS, type Scratch } from '../../e2e/node-process.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 
 export const CLUSTER_NAME = 'fuzzed';
 export const RPC_KEY = 'key';

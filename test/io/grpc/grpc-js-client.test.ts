@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type CallOptions, Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { skipUnderWine } from '../../tools/platform-needs.ts';
 import { AUTHORITY } from '../../servers/routing/certificates.ts';
 import { CHAT, ECHO, HOLD, POUR, SUM, TestServer } from './test-server.ts';

@@ -8,7 +8,7 @@ import { describe, it } from 'node:test';
 import type { GrpcCall, GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { GrpcServer } from '../../../src/io/grpc/grpc-server.ts';
 import { PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { call, frame, headers, message, numbers, SAY, setting } from './frame-client.ts';
 import { CHAT, ECHO, TestServer } from './test-server.ts';
 import { failTest } from '../../fake-failures.ts';

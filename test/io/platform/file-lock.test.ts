@@ -15,7 +15,8 @@ import { DirectoryLock, runningProcess } from '../../../src/io/storage/directory
 import { budget } from '../../budget.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { skipWithoutNamespaces } from '../../e2e/network-namespaces.ts';
-import { programPath, until } from '../../peers/peer.ts';
+import { programPath } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 
 const HOLD: string = fileURLToPath(new URL('../storage/programs/hold-directory.js', import.meta.url));
 const RIVAL: string = fileURLToPath(new URL('programs/lock-rival.js', import.meta.url));

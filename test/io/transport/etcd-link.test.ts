@@ -5,7 +5,7 @@ import { status } from '@grpc/grpc-js';
 import type { EtcdAnswer, EtcdInput } from '../../../src/core/etcd-backend/messages.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { EtcdLink } from '../../../src/io/transport/etcd-link.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { FakeEtcdMember } from './fake-etcd-member.ts';
 
 const RANGE = { from: '/a/', to: '/a0' };

@@ -1,6 +1,6 @@
 /** Serf agents and funknodes on one link that know only a common `-discover` name. Prints as JSON which of them found each other. */
+import { until } from '../../support/until.ts';
 import { FunknodeProgram } from '../funknode-program.ts';
-import { until } from '../peer.ts';
 import { SerfAgent } from '../serf-agent.ts';
 
 const FOUND_MS = 45_000;

@@ -2,7 +2,8 @@
 import { SeededRandom } from '../../../src/base/random.ts';
 import { browse } from '../../../src/servers/discovery/browse.ts';
 import { Discovery } from '../../../src/servers/discovery/discovery.ts';
-import { runProgram, until } from '../peer.ts';
+import { until } from '../../support/until.ts';
+import { runProgram } from '../peer.ts';
 
 const ON = { address: '10.77.0.1', name: 'funk0' };
 

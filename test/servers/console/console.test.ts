@@ -18,10 +18,10 @@ import { foreignHost, isForeignScript } from '../../../src/servers/console/askin
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { until } from '../../support/until.ts';
 import { FakeAuthStore } from '../management/fake-auth-store.ts';
 import { LineLogger } from '../metrics/sample-node.ts';
 import { failTest } from '../../fake-failures.ts';
-import { until } from '../../peers/peer.ts';
 
 const members = ['n1', 'n2', 'n3'].map((name) => ({
   name,

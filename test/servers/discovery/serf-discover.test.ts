@@ -5,6 +5,7 @@ import { after, describe, it } from 'node:test';
 import { SerfDiscover } from '../../../src/servers/discovery/serf-discover.ts';
 import { serfAnswers, serfPeersIn, serfRecords } from '../../../src/servers/discovery/serf-records.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
+import { until } from '../../support/until.ts';
 import { fromHex, tellVectors, vectors } from '../../vectors.ts';
 
 interface CapturedAnswer {
@@ -105,7 +106,7 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
   };
 
   const seen = async (joined: readonly number[], port: number): Promise<void> => {
-    while (!joined.includes(port)) await new Promise((resolve) => setTimeout(resolve, 20));
+    await until(() => joined.includes(port));
   };
 
   it('finds each other by name, never itself, nor who is a member', async () => {

@@ -16,7 +16,7 @@ import type { NodeEvent } from '../../../src/model/node-event.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { failTest } from '../../fake-failures.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { skipOnWindows } from '../../tools/platform-needs.ts';
 
 function member(name: string, tags: readonly (readonly [string, string])[] = []): Member {
@@ -240,7 +240,7 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
       deadline,
     });
     const warned = (async () => {
-      while (warnings.length === before) await new Promise((resolve) => setTimeout(resolve, 5));
+      await until(() => warnings.length !== before);
       return undefined;
     })();
     const result = await Promise.race([answer, warned]);

@@ -18,7 +18,7 @@ import { connectManagement } from '../../../src/client.ts';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { clusterOfTwo, KeptLog, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 import { InvariantError } from '../../../src/base/assert.ts';

@@ -7,9 +7,9 @@ import { describe, it, type TestContext } from 'node:test';
 import type { ShardId } from '../../../src/model/ids.ts';
 import { frameOf } from '../../../src/servers/routing/grpc-frames.ts';
 import { servedOwnership } from '../../../src/servers/routing/grpc-routing.ts';
+import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { type Echo, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
-import { until } from './http-rig.ts';
 
 const BUG = new Error('secret detail');
 const fail = (): never => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import * as headers from '../../../src/api/routing/route-headers.ts';
+import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';
 import { type Echo, type Said, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
@@ -34,12 +35,6 @@ function reasonOf({ error }: Said): string | undefined {
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
-/** Until it is so; what a test waits for happens in another turn, not at another time. */
-async function until(isSo: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 10_000 && !isSo(); turn++) await settled();
-  assert.ok(isSo());
-}
 
 function routed(values: Readonly<Record<string, string>>): Metadata {
   const metadata = new Metadata();

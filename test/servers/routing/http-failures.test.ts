@@ -6,8 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ShardId } from '../../../src/model/ids.ts';
 import { HttpRouting } from '../../../src/servers/routing/http-routing.ts';
 import { ShardRouter } from '../../../src/servers/routing/shard-router.ts';
+import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
-import { httpPair, OWNED, until } from './http-rig.ts';
+import { httpPair, OWNED } from './http-rig.ts';
 import { headerOf, rawExchange } from './raw-http.ts';
 
 const UPGRADE = ['Connection: Upgrade', 'Upgrade: words'];

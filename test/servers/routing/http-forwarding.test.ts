@@ -6,7 +6,8 @@ import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { describe, it, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type HttpPair, httpPair, OWNED, until } from './http-rig.ts';
+import { until } from '../../support/until.ts';
+import { type HttpPair, httpPair, OWNED } from './http-rig.ts';
 import { fieldLines, headerOf } from './raw-http.ts';
 
 const SWITCH = 'HTTP/1.1 101 Go\r\nConnection: Upgrade\r\nUpgrade: words\r\n\r\n';

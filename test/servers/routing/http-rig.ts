@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routing/http-routing.ts';
 import { ShardRouter, type ShardRouterOptions } from '../../../src/servers/routing/shard-router.ts';
 import { FakeCluster } from './fake-cluster.ts';
@@ -75,10 +74,4 @@ export async function httpPair(
     };
   };
   return { forwarder: await open('n1'), owner: await open('n2') };
-}
-
-/** Polls for a state. */
-export async function until(isSo: () => boolean): Promise<void> {
-  const limit = AbortSignal.timeout(60_000);
-  while (!isSo()) await sleep(2, undefined, { signal: limit });
 }

@@ -16,6 +16,7 @@ import type { Ownership } from '../../../src/model/shard-map.ts';
 import { HttpRouting, type HttpRoutingOptions } from '../../../src/servers/routing/http-routing.ts';
 import * as headers from '../../../src/api/routing/route-headers.ts';
 import { ShardRouter, type ShardRouterOptions } from '../../../src/servers/routing/shard-router.ts';
+import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';
 
@@ -184,11 +185,6 @@ function ask(
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
-async function until(isSo: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 10_000 && !isSo(); turn++) await settled();
-  assert.ok(isSo());
-}
 
 function reasonOf({ body }: Answer): string {
   return (JSON.parse(body) as { reason: string }).reason;

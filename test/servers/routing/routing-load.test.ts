@@ -4,9 +4,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { budget } from '../../budget.ts';
+import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
-import { httpPair, OWNED, until } from './http-rig.ts';
+import { httpPair, OWNED } from './http-rig.ts';
 
 describe('routing under load', { timeout: 300_000 }, () => {
   it('forwards a request while more than 1,024 responses of its owner are open', async (t) => {

@@ -13,6 +13,7 @@ import { MsgpackReader, type MsgpackValue } from '../../../src/wire/msgpack/read
 import { MsgpackWriter } from '../../../src/wire/msgpack/writer.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { failTest } from '../../fake-failures.ts';
+import { until } from '../../support/until.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Value = string | number | boolean | Uint8Array | readonly string[] | Readonly<Record<string, string>>;
@@ -115,10 +116,9 @@ class Client {
   }
 
   async until(what: string, isThere: (values: readonly Fields[]) => boolean): Promise<void> {
-    for (let tries = 0; !isThere(this.values); tries++) {
-      assert.ok(tries < 1_000, `${what}; there is ${JSON.stringify(this.values).slice(0, 2_000)}`);
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
+    await until(() => isThere(this.values)).catch((cause: unknown) => {
+      throw new Error(`${what}; there is ${JSON.stringify(this.values).slice(0, 2_000)}`, { cause });
+    });
   }
 
   async closed(): Promise<void> {
@@ -330,7 +330,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     const client = new Client(setup);
     client.send(HELLO, encode(2, 'leave'));
     await client.until('the handshake', (values) => values.length === 1);
-    while (setup.left() === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => setup.left() > 0);
     assert.equal(client.values.length, 1);
     setup.handle.emit({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
     await client.closed();

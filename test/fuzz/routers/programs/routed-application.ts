@@ -14,8 +14,8 @@ import { inspect } from 'node:util';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../../../src/index.ts';
 import { HttpRouting, type ShardId, ShardRouter } from '../../../../src/routing.ts';
 import { WordServer } from '../../../servers/routing/grpc-rig.ts';
-import { until } from '../../../servers/routing/http-rig.ts';
 import { pairsOf } from '../../../../src/servers/routing/http-headers.ts';
+import { until } from '../../../support/until.ts';
 import { followGrpcPlans } from '../grpc-plans.ts';
 import { followHttpPlan, followUpgradePlan, PlannedError } from '../http-plans.ts';
 
