@@ -1,7 +1,5 @@
 /** Clients that were given the credential of `funkctl login`, while its file and the authority of the cluster change. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
@@ -13,11 +11,12 @@ import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
 /** For a busy machine. */
 const PATIENT = { timeoutMs: 100_000, connectTimeoutMs: 100_000 };
 const ours = new TestAuthority();
-const folder = mkdtempSync(join(tmpdir(), 'renewed-credentials-'));
+const folder = tempDir('renewed-credentials');
 const path = join(folder, 'shop.json');
 const identity = ours.node('n1');
 const store = new FakeAuthStore();
@@ -26,7 +25,6 @@ const issuer = { authority: ours.authority, clusterName: 'shop', gossipKeys: [],
 const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })), { store, identity, issuer });
 after(async () => {
   await node.server.close();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function keep(material: TlsMaterial): void {

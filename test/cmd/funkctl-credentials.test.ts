@@ -2,9 +2,8 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { endOf } from '../../src/client/login.ts';
@@ -13,6 +12,7 @@ import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { type ServedNode, serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
@@ -20,7 +20,7 @@ import { again } from './funkctl-program.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 const ours = new TestAuthority();
-const home = mkdtempSync(join(tmpdir(), 'funkctl-home-'));
+const home = tempDir('funkctl-home');
 const store = new FakeAuthStore();
 let node: ServedNode;
 
@@ -50,7 +50,6 @@ describe('funkctl and a secured node', () => {
   });
   after(async () => {
     await node.server.close();
-    rmSync(home, { recursive: true, force: true });
   });
 
   it('without a credential it says how to get one, and a wrong token is refused with the reason', async () => {

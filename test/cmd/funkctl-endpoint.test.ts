@@ -1,8 +1,7 @@
 /** What `funkctl` says of an endpoint that is not the one that was meant. Nothing may be changed there. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { logOfNewCluster } from '../../src/core/cluster/identity/cluster-creation.ts';
@@ -11,6 +10,7 @@ import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { ClusterId, NodeId } from '../../src/model/ids.ts';
 import { FakeNodeHandle, fakeMemberId, fakeView } from '../fake-node-handle.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
@@ -76,7 +76,7 @@ describe('funkctl at an endpoint that was not meant', () => {
 
 describe('funkctl where nobody leads', () => {
   it('says of a backup, in JSON too, that it may lack the latest changes', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funkctl-backup-'));
+    const folder = tempDir('funkctl-backup');
     const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
     const log = logOfNewCluster(fakeMemberId('n1'), creation);
     const copy = copyOfLog(log, 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId);

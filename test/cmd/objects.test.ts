@@ -1,19 +1,15 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { LogFile } from '../../cmd/funknode/log-file.ts';
 import { readObjects } from '../../cmd/funknode/object-files.ts';
 import { readFileSync } from 'node:fs';
+import { tempDir } from '../support/temp-dir.ts';
 
 function inFolder<Result>(work: (folder: string) => Result): Result {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-objects-'));
-  try {
-    return work(folder);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = tempDir('objects');
+  return work(folder);
 }
 
 describe('initial objects', () => {

@@ -1,18 +1,17 @@
 /** Options of the program that do something once, and say why when they do not. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { forceOnce } from '../../cmd/funknode/commands/forced-start.ts';
 import { askForUpgrade } from '../../cmd/funknode/commands/upgrade.ts';
 import { ConfigError, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { openDataDirectory } from '../../src/io/storage/data-directory.ts';
 import { runningProcess } from '../../src/offline.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { skipOnWindows } from '../tools/platform-needs.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'funknode-once-'));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = tempDir('once');
 
 async function refusal(work: Promise<unknown>): Promise<string> {
   const error: unknown = await work.then(

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, it } from 'node:test';
+import { it } from 'node:test';
 import { onlyVoterDirectory } from '../../cmd/funknode/commands/own-directories.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
-const home = mkdtempSync(join(tmpdir(), 'funk-state-'));
-after(() => rmSync(home, { recursive: true, force: true }));
+const home = tempDir('state');
 
 function dataOf(cluster: string, slot: string, file: string): string {
   const folder = join(home, 'funknode', cluster, slot);

@@ -1,14 +1,13 @@
 /** The default data directories of three killed nodes of a released version: one node of this build recovers their cluster. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode } from '../../src/index.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { connectKvOf } from './build.ts';
 import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts';
@@ -18,7 +17,7 @@ describe('three killed nodes on one machine', { concurrency: true }, () => {
     it(`of version ${release} are recovered by one node`, async (t) => {
       const released = releasedBuildOrSkip(t, release);
       if (released === undefined) return;
-      const [dataRoot, clusterName] = [mkdtempSync(join(tmpdir(), 'funknode-local-')), freshClusterName()];
+      const [dataRoot, clusterName] = [tempDir('local'), freshClusterName()];
       const args = ['--zeroconf', '--interface', '127.0.0.1', '--cluster-name', clusterName, '--log-format', 'json'];
       const old = [1, 2, 3].map(() => {
         const child = spawn(process.execPath, [released.funknode, ...args], {

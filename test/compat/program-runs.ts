@@ -1,28 +1,22 @@
 /** Programs of a build as processes of their own: run to their end, or nodes that stay, on ports of loopback that remain theirs when they start again. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import type { Build } from './build.ts';
 
 const running: Set<ChildProcess> = new Set();
-const folders: string[] = [];
 process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true });
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 /** A folder that is gone when this process ends. */
 export function scratchFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-compat-'));
-  folders.push(folder);
-  return folder;
+  return tempDir('compat');
 }
 
 /** Without the settings of the user who runs the tests: the nodes would read them. */

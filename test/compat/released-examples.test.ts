@@ -1,21 +1,18 @@
 /** The programs in the manual and in examples/ of 0.2.0 compile against this build's tarball, and print what they printed. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import type { Cell } from '../examples/cells.ts';
 import { readPrograms, runProgram } from '../examples/example-programs.ts';
 import { createExampleProject } from '../examples/example-project.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { releasedBuildOrSkip } from './released-build.ts';
 
 it('runs the programs that 0.2.0 documented', { skip: skipWithoutNamespaces() }, async (t) => {
   const released = releasedBuildOrSkip(t, '0.2.0');
   if (released === undefined) return;
-  const project = mkdtempSync(join(tmpdir(), 'funknode-released-examples-'));
-  t.after(() => rmSync(project, { recursive: true, force: true }));
+  const project = tempDir('released-examples');
   const programs = readPrograms(released.root);
   createExampleProject(project, released.root, programs);
   // test/examples/ runs those that have not changed.

@@ -1,11 +1,11 @@
 /** Settings for tests, from flags, variables and a file, as the program reads them. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Arguments, readArguments } from '../../cmd/funknode/arguments.ts';
 import { gatherSettings, resolveSettings, type Settings } from '../../cmd/funknode/settings.ts';
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
 export interface Given {
   readonly argv?: readonly string[];
@@ -23,7 +23,7 @@ export function settle({
 }: Given): Settings & Arguments {
   const given = readArguments(argv, '0.0.0');
   const { flags, environmentPrefix } = given;
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-settings-'));
+  const folder = tempDir('settings');
   try {
     const file = yaml === undefined ? undefined : join(folder, 'node.yaml');
     if (file !== undefined) writeFileSync(file, yaml ?? '');

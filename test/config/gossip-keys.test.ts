@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { gatherSettings } from '../../cmd/funknode/settings.ts';
 import type { NodeId, DataId } from '../../src/model/ids.ts';
@@ -18,12 +17,12 @@ import {
 import { readGossipKeys } from '../../src/config/gossip-keys.ts';
 import { writeKeyringFile } from '../../src/io/storage/keyring-file.ts';
 import { validateSerfConfig } from '../../src/core/serf/config.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { reportedMode } from '../tools/platform-needs.ts';
 
 const K1 = Buffer.alloc(16, 1).toString('base64');
 const K2 = Buffer.alloc(32, 2).toString('base64');
-const folder = mkdtempSync(join(tmpdir(), 'funk-keyring-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = tempDir('keyring');
 
 function fileWith(text: string | Uint8Array): string {
   const path = join(folder, `ring-${Math.abs(text.length)}-${Buffer.from(text).toString('hex').slice(0, 24)}.json`);

@@ -1,7 +1,6 @@
 /** Which address a node takes by itself, on machines as there are: with containers, tunnels, several cards, IPv6 alone, and none yet. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { withAddress } from '../../src/config/address-wait.ts';
@@ -12,6 +11,7 @@ import {
   settledAddresses,
 } from '../../src/config/host-interface.ts';
 import { interfaceKinds } from '../../src/config/interface-kinds.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { addressEntry, hostOf, type Machine } from './machines.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 
@@ -87,7 +87,7 @@ fd0000000000000000000000000000a3 04 40 00 80 eth0`;
   });
 
   it('is known by what the kernel says of it', () => {
-    const sysfs = mkdtempSync(join(tmpdir(), 'funknode-sysfs-'));
+    const sysfs = tempDir('sysfs');
     const files: readonly (readonly [path: string, text: string])[] = [
       ['lo/type', '772'],
       ['enp3s0/type', '1'],

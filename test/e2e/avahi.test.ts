@@ -1,11 +1,10 @@
 /** Avahi resolves the two mDNS records of a real node, and loses them when the node leaves. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { runProgram, skipWithout } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/node-beside-avahi.js', import.meta.url));
@@ -27,22 +26,18 @@ interface Seen {
 
 describe('Avahi and a real node', { skip }, () => {
   it('resolves its records, and sees them vanish when the node leaves', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-avahi-'));
-    try {
-      const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM, ADDRESS];
-      const seen = JSON.parse(await runProgram('unshare', words, 90_000)) as Seen;
-      const { cluster, present } = seen;
-      assert.deepEqual(Object.keys(present).sort(), [`${cluster}_mgmt_n1`, `${cluster}_serf_n1`]);
-      assert.ok(present[`${cluster}_serf_n1`]?.startsWith(`${seen.serf} `), JSON.stringify(seen));
-      assert.ok(present[`${cluster}_mgmt_n1`]?.startsWith(`${seen.management} `), JSON.stringify(seen));
-      for (const text of Object.values(present)) {
-        assert.match(text, /"txtv=0"/);
-        assert.match(text, /"name=clusterfunk cluster node"/);
-      }
-      assert.equal(seen.code, 0);
-      assert.deepEqual(seen.left, {});
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
+    const folder = tempDir('avahi');
+    const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM, ADDRESS];
+    const seen = JSON.parse(await runProgram('unshare', words, 90_000)) as Seen;
+    const { cluster, present } = seen;
+    assert.deepEqual(Object.keys(present).sort(), [`${cluster}_mgmt_n1`, `${cluster}_serf_n1`]);
+    assert.ok(present[`${cluster}_serf_n1`]?.startsWith(`${seen.serf} `), JSON.stringify(seen));
+    assert.ok(present[`${cluster}_mgmt_n1`]?.startsWith(`${seen.management} `), JSON.stringify(seen));
+    for (const text of Object.values(present)) {
+      assert.match(text, /"txtv=0"/);
+      assert.match(text, /"name=clusterfunk cluster node"/);
     }
+    assert.equal(seen.code, 0);
+    assert.deepEqual(seen.left, {});
   });
 });

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, describe, it } from 'node:test';
@@ -26,6 +25,7 @@ import {
 } from '../../src/client.ts';
 import { budget } from '../budget.ts';
 import { type EchoClient, echoClient, say } from '../client/routing/echo-server.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
 const DURATION_MS = budget({ full: 25_000, long: 600_000 });
 const CALL_EVERY_MS = 25;
@@ -39,7 +39,7 @@ interface Addresses {
 
 /** Three node processes, each of which can be killed and started again under its name. */
 class Nodes {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'funknode-churn-'));
+  readonly #folder = tempDir('churn');
   readonly #cluster = `churn-${process.pid}`;
   readonly #running: Map<string, { readonly child: ChildProcess; readonly at: Addresses }> = new Map();
 

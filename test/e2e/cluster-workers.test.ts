@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import cluster, { type Worker } from 'node:cluster';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { createPackedProject } from '../install/packed-project.ts';
 import { isInRotation } from '../install/rotation.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName, PATIENCE_MS } from './node-process.ts';
@@ -18,7 +18,7 @@ import { TickingWorkers } from './ticking-workers.ts';
 const RECIPES = JSON.stringify({ ttlMs: 3_600_000 });
 
 class Primary implements AsyncDisposable {
-  readonly project: string = mkdtempSync(join(tmpdir(), 'funknode-workers-'));
+  readonly project: string = tempDir('workers');
   readonly application: TickingWorkers = new TickingWorkers(this.project);
   readonly #clusterName: string = freshClusterName();
   readonly #settings: object;

@@ -6,13 +6,13 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { connectManagement } from '../../src/client.ts';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { FUNKCTL, MAIN } from './node-process.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
@@ -39,7 +39,7 @@ const LISTING = 'funkctl --server $HOST1:$API get member';
 test('the cluster of the Easegress tutorial forms from two of three primaries; the third and a secondary join it', {
   skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3'),
 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-tutorial-'));
+  const folder = tempDir('tutorial');
   const [peer, client, api] = [await freePort(), await freePort(), await freePort()];
   const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;
   const cluster = hosts.map((host, at) => `machine-${at + 1}=http://${host}:${peer}`).join();
@@ -87,7 +87,6 @@ test('the cluster of the Easegress tutorial forms from two of three primaries; t
   } finally {
     for (const child of started) child.kill('SIGKILL');
     await Promise.all(ended);
-    rmSync(folder, { recursive: true, force: true });
   }
 });
 

@@ -2,15 +2,14 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { tempDir } from '../support/temp-dir.ts';
 
 const MAIN = fileURLToPath(new URL('../../cmd/funknode/main.js', import.meta.url));
-const state = mkdtempSync(join(tmpdir(), 'funknode-program-'));
+const state = tempDir('program');
 const started: Program[] = [];
 
 class Program {
@@ -56,7 +55,6 @@ function clusterName(what: string): string {
 describe('funknode', { concurrency: true }, () => {
   after(() => {
     for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
-    rmSync(state, { recursive: true, force: true });
   });
 
   it('shows a banner, becomes Operational, and leaves in order when a Ctrl-C reaches it more than once, as npm passes it on', async () => {

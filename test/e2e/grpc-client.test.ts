@@ -1,13 +1,13 @@
 /** A plain gRPC client that knows clusterfunk's description alone asks every call of real leaders and followers. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { Client, credentials, type ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CONTRACT } from '../servers/management/clusterfunk-contract.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 
@@ -44,7 +44,7 @@ interface Answer {
 
 const PATIENCE_MS = 60_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'funknode-contract-'));
+const folder = tempDir('contract');
 writeFileSync(join(folder, 'management.proto'), CONTRACT);
 const loaded = loadSync('management.proto', {
   includeDirs: [folder],
@@ -54,7 +54,6 @@ const loaded = loadSync('management.proto', {
   defaults: true,
 });
 const service = loaded['managepb.ClusterManagement'] as ServiceDefinition;
-after(() => rmSync(folder, { recursive: true }));
 
 async function ask(node: NodeProcess, rpc: string, request: object = {}): Promise<Answer> {
   const method = service[rpc];

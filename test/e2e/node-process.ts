@@ -1,12 +1,12 @@
 /** Real `funknode` processes for the end-to-end tests: started, watched through their log lines, asked over gRPC, killed by pid. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type ClusterCredentials, connectManagement, type ManagementClient } from '../../src/client.ts';
 import { budget } from '../budget.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
 export const MAIN: string = fileURLToPath(new URL('../../cmd/funknode/main.js', import.meta.url));
 /** As users start it, from the bundle; the other two are for many runs in one process. */
@@ -52,7 +52,7 @@ export function freshClusterName(): string {
 
 /** Folders and processes of one test; both are gone at its end, however it ends. */
 export class Scratch implements AsyncDisposable {
-  readonly folder: string = mkdtempSync(join(tmpdir(), 'funknode-e2e-'));
+  readonly folder: string = tempDir('e2e');
   readonly #nodes: NodeProcess[] = [];
 
   start(options: StartOptions): NodeProcess {

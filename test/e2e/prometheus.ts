@@ -1,12 +1,12 @@
 /** Prometheus finds three nodes through `/sd` of one and scrapes them; `promtool` accepts their metrics. */
 import assert from 'node:assert/strict';
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { PeerProcess, peerOrSkip } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { NodeProcess } from './node-process.ts';
 
@@ -57,7 +57,7 @@ export async function scrapes(test: TestContext, cluster: string, nodes: readonl
     assert.deepEqual([checked.status, checked.stderr, checked.stdout], [0, '', ''], `n${at + 1}`);
   }
 
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-prometheus-'));
+  const folder = tempDir('prometheus');
   const config = {
     global: { scrape_interval: '1s', scrape_timeout: '1s' },
     scrape_configs: [

@@ -1,13 +1,12 @@
 /** `npm start` from a terminal and from a script: first and second start, one node and three. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectManagement } from '../../src/client.ts';
 import { skipWithout } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName } from './node-process.ts';
 
@@ -16,7 +15,7 @@ const NPM_START: readonly string[] = ['start', '--ignore-scripts', '--silent', '
 const PATIENCE_MS = 90_000;
 const CTRL_C = '\u0003';
 
-const state = mkdtempSync(join(tmpdir(), 'funknode-start-'));
+const state = tempDir('start');
 const started: NpmStart[] = [];
 
 interface Identity {
@@ -97,7 +96,6 @@ describe('npm start', () => {
   after(async () => {
     for (const { child, isRunning } of started) if (isRunning) process.kill(-(child.pid as number), 'SIGKILL');
     await Promise.all(started.map(({ ended }) => ended));
-    rmSync(state, { recursive: true, force: true });
   });
 
   it('is Operational, ends with 0 when the process group is interrupted, and is the same node the next time', async (t) => {

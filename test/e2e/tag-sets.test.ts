@@ -1,11 +1,9 @@
 /** More tags than gossip carries, through the library and the command line. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { FunkNode, type NodeOptions, TagsTooLargeError } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { freshClusterName } from './node-process.ts';
 
@@ -15,7 +13,7 @@ const many = (mark: string): Record<string, string> =>
 
 describe('a node with more tags than gossip carries', { timeout: 120_000 }, () => {
   it('shows all of them and its endpoints to other nodes, refuses tags above the limit, and keeps them after a restart', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-tags-'));
+    const folder = tempDir('tags');
     const clusterName = freshClusterName();
     const common: NodeOptions = { clusterName, interface: '127.0.0.1' };
     const first: NodeOptions = { ...common, nodeId: 'f1', bootstrap: true, dataDir: folder, tag: many('one') };
@@ -65,7 +63,6 @@ describe('a node with more tags than gossip carries', { timeout: 120_000 }, () =
       assert.equal(shows('ep.far-9', undefined), true, 'and none of those of before');
     } finally {
       await f1.stop();
-      rmSync(folder, { recursive: true, force: true });
     }
   });
 });

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { readCredential } from '../../src/client.ts';
 import { programPath } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import type { Cell } from './cells.ts';
@@ -37,7 +38,7 @@ export class Machine implements Disposable {
   constructor(project: string, cell: Cell) {
     this.#project = project;
     this.#cell = cell;
-    this.home = mkdtempSync(join(project, 'home-'));
+    this.home = tempDir('home', project);
     this.#namespace = `fnex${process.pid}-${basename(this.home)}`;
     for (const name of ['node_modules', 'package.json']) symlinkSync(join(project, name), join(this.home, name));
     symlinkSync(join(project, 'node_modules/funknode/proto'), join(this.home, 'proto'));

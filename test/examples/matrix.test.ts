@@ -5,13 +5,11 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { before, describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { skipWithout } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { appliesTo, CELLS, CI_CELLS, type Cell, cellOfCommit, isNamed, type Restriction } from './cells.ts';
 import { readPrograms, runProgram } from './example-programs.ts';
@@ -45,7 +43,7 @@ const skip =
   skipWithoutNamespaces() || ['etcdctl', 'serf', 'promtool', 'curl', 'openssl'].map(skipWithout).find(Boolean);
 
 describe('the examples, from the tarball', { skip: skip ?? false }, () => {
-  const project = mkdtempSync(join(tmpdir(), 'funknode-examples-'));
+  const project = tempDir('examples');
   const blocks = readBlocks(ROOT);
   const programs = readPrograms(ROOT);
   const all: readonly Example[] = [
@@ -58,7 +56,6 @@ describe('the examples, from the tarball', { skip: skip ?? false }, () => {
   assert.ok(examples.length > 0 && cells.length > 0, `nothing matches ${words.join(' ')}`);
 
   before(() => createExampleProject(project, ROOT, programs));
-  after(() => rmSync(project, { recursive: true, force: true }));
 
   for (const cell of cells)
     describe(`${cell.node} ${cell.security} ${cell.placement}`, { concurrency: CONCURRENCY }, () => {

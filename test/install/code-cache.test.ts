@@ -12,21 +12,19 @@ import {
   existsSync,
   lstatSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
-  rmSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { before, describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { createPackedProject } from './packed-project.ts';
@@ -40,18 +38,17 @@ const NOBODY = 65_534;
 const TIMEOUT_MS = 300_000;
 const IS_ROOT: boolean = process.getuid?.() === 0;
 
-const scratch: string = mkdtempSync(join(tmpdir(), 'funknode-code-cache-'));
+const scratch: string = tempDir('code-cache');
 const installed: string = join(scratch, 'project', 'node_modules', 'funknode');
 before(() => {
   chmodSync(scratch, 0o755);
   createPackedProject(join(scratch, 'project'));
 });
-after(() => rmSync(scratch, { recursive: true, force: true }));
 
 /** A user with an empty home and an empty temporary directory. */
 class User {
-  readonly home: string = mkdtempSync(join(scratch, 'home-'));
-  readonly temporary: string = mkdtempSync(join(scratch, 'tmp-'));
+  readonly home: string = tempDir('home', scratch);
+  readonly temporary: string = tempDir('tmp', scratch);
   readonly cache: string = join(this.home, '.cache', 'funknode', 'code');
   /** The command that runs Node.js. */
   node: readonly string[] = [process.execPath];
@@ -80,7 +77,7 @@ class User {
     const management = `127.0.0.1:${await freePort()}`;
     const ports = ['serf', 'raft', 'liveness', 'http', 'client'].map((name) => `--${name}-endpoint=127.0.0.1:0`);
     const cluster = ['--cluster-name', `code-cache-${process.pid}`, '--interface', '127.0.0.1', '--bootstrap'];
-    const own = ['--management-endpoint', management, '--data-dir', mkdtempSync(join(scratch, 'data-'))];
+    const own = ['--management-endpoint', management, '--data-dir', tempDir('data', scratch)];
     const [command = '', ...rest] = this.#command('funknode', [...cluster, ...ports, ...own, '--log-format', 'json']);
     const child = spawn(command, rest, { env: this.env, stdio: ['ignore', 'ignore', 'pipe'] });
     const closed = once(child, 'close');

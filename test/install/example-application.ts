@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after } from 'node:test';
 import { transformSync } from 'esbuild';
 import type { NodeOptions } from '../../src/index.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 const ENDPOINTS = ['serf', 'raft', 'management', 'liveness', 'http', 'client'];
@@ -22,7 +22,7 @@ export interface RunOptions {
 
 /** Returns a directory that is deleted after the tests of the file. */
 export function scratchDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'funknode-loading-'));
+  const directory = tempDir('loading');
   after(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
@@ -55,7 +55,7 @@ export function run(
   [command = '', ...args]: readonly string[],
   { node, checks = 'all' }: RunOptions = {},
 ): Promise<string> {
-  const home = mkdtempSync(join(tmpdir(), 'funknode-home-'));
+  const home = tempDir('home');
   const ports = Object.fromEntries(ENDPOINTS.map((name) => [`${name}Endpoint`, '127.0.0.1:0']));
   const own = { interface: '127.0.0.1', clusterName: `example-${randomUUID().slice(0, 8)}`, ...ports, ...node };
   const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`;

@@ -5,18 +5,17 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { programPath, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT, trackedPaths } from '../tools/source-tree.ts';
 
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
-const folder: string = mkdtempSync(join(tmpdir(), 'funknode-install-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder: string = tempDir('install');
 
 /** The version of Node.js that runs this test comes first, for scripts that look for `node`. */
 const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`;

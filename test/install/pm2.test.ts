@@ -2,14 +2,15 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism, loadavg } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { Namespaces, namespaceOf, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { PATIENCE_MS } from '../e2e/node-process.ts';
 import { TickingWorkers } from '../e2e/ticking-workers.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { createPackedProject } from './packed-project.ts';
@@ -25,10 +26,9 @@ if (isInRotation('pm2'))
   describe('several processes of the installed package', { skip: skipWithoutNamespaces() }, () => {
     let project = '';
     before(() => {
-      project = mkdtempSync(join(tmpdir(), 'funknode-pm2-'));
+      project = tempDir('pm2');
       createPackedProject(project, [PM2]);
     });
-    after(() => rmSync(project, { recursive: true, force: true }));
 
     it('keep their data when three funknode programs are killed and one is started', async () => {
       using network = new Namespaces(1);

@@ -2,17 +2,16 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { programCommand } from '../../src/config/program-command.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { readTracked, trackedPaths } from '../tools/source-tree.ts';
 
-const root = mkdtempSync(join(tmpdir(), 'funknode-printed-'));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = tempDir('printed');
 
 /** Creates a directory with a `funknode` that prints its arguments. */
 function installIn(directory: string): string {

@@ -1,11 +1,11 @@
 /** `funknode/testing` from the installed tarball, under three test runners and their fake timers. Each runner runs its files in parallel. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
+import { tempDir } from '../support/temp-dir.ts';
 import { createPackedProject } from './packed-project.ts';
 import { isInRotation } from './rotation.ts';
 
@@ -133,8 +133,7 @@ test('a shop survives faults', async () => {
 });
 `;
 
-const scratch: string = mkdtempSync(join(tmpdir(), 'funknode-test-cluster-'));
-after(() => rmSync(scratch, { recursive: true, force: true }));
+const scratch: string = tempDir('test-cluster');
 
 async function run(name: string, { packages, extension, head, args, summary }: Runner): Promise<void> {
   const [project, home] = [join(scratch, name), join(scratch, `${name}-home`)];

@@ -1,12 +1,12 @@
 /** The build of the last commit and all of `npm test` with Node.js for Windows, under Wine. It is too slow for CI: run it with `npm run test:long -- wine-suite`. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithout } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { skipWithoutWine, Wine } from './wine.ts';
 
@@ -24,11 +24,10 @@ function addProcessPrng(wine: Wine): void {
 
 if (budget({ full: false, long: true }))
   it('the build and `npm test` pass under Wine', { skip: skipWithoutWine() || skipWithout(LINKER) }, async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'funknode-wine-'));
+    const directory = tempDir('wine');
     let wine: Wine | undefined;
     t.after(async () => {
       await wine?.close();
-      rmSync(directory, { recursive: true, force: true });
     });
     wine = await Wine.create(directory);
     addProcessPrng(wine);

@@ -1,11 +1,12 @@
 /** The installed package and `npm start` on Windows, as far as Wine implements it. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir, userInfo } from 'node:os';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { shellWord } from '../../src/model/text/printed-text.ts';
 import { programPath } from '../peers/peer.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { exampleScript, writeFiles } from './example-application.ts';
@@ -45,7 +46,7 @@ interface Node {
 
 if (isInRotation('wine'))
   describe('Windows, under Wine', { skip: skipWithoutWine() }, () => {
-    const directory = mkdtempSync(join(tmpdir(), 'funknode-wine-'));
+    const directory = tempDir('wine');
     let wine: Wine;
     let project: string;
 
@@ -57,7 +58,6 @@ if (isInRotation('wine'))
     });
     after(async () => {
       await wine?.close();
-      rmSync(directory, { recursive: true, force: true });
     });
 
     const flags = (cluster: string, ...more: readonly string[]): readonly string[] => [

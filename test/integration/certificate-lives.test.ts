@@ -1,9 +1,7 @@
 /** Certificates of nodes end after seconds, and are renewed before: clients of every port, and the nodes among themselves, notice nothing. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { connectKv, connectManagement } from '../../src/client.ts';
@@ -15,6 +13,7 @@ import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
 import { rootTls } from '../io/tls/secured-data.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
 const LIFE_MS = 3_000;
 /** At the third one the certificate of the first has ended. */
@@ -26,7 +25,7 @@ const STALL_MS = 500;
 const PASSING = /leader|in time|timed out|no node would be left/;
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const ours = new TestAuthority();
-const folder = mkdtempSync(join(tmpdir(), 'funk-lives-'));
+const folder = tempDir('lives');
 // The first node leaves a credential of the user `root` there.
 process.env['XDG_CONFIG_HOME'] = folder;
 const nodes: LocalNode[] = [];
@@ -39,7 +38,6 @@ after(async () => {
   isOver = true;
   for (const client of clients) client[Symbol.dispose]();
   await Promise.all(nodes.map((node) => node.stop()));
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function endpointOf(node: LocalNode, tag: string): Endpoint {

@@ -2,10 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { filter, firstValueFrom, take, toArray } from 'rxjs';
@@ -29,6 +26,7 @@ import {
 } from '../../src/index.ts';
 import { Peers } from '../../src/core/cluster/peers/peers.ts';
 import { ThreadNode } from '../../src/node/thread/thread-node.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
 const PATIENCE_MS = 60_000;
@@ -138,21 +136,17 @@ for (const thread of ['own', 'caller'] as const) {
     });
 
     it('keeps its data on disk, and its directory to itself', async () => {
-      const dataDir = mkdtempSync(join(tmpdir(), 'funknode-thread-'));
-      try {
-        const node = await operational({ thread, inMemory: false, dataDir });
-        assert.equal(node.dataDir, dataDir);
-        const { clusterId, clusterName, stamp } = node.view();
-        const second = new FunkNode(options({ thread, inMemory: false, dataDir, nodeId: 'a' }));
-        await assert.rejects(second.start(), { code: 'FUNK_DIRECTORY_LOCKED' });
-        await node.stop();
-        const again = new FunkNode(options({ thread, inMemory: false, dataDir, clusterName }));
-        await again.start();
-        assert.deepEqual([again.view().clusterId, again.view().stamp], [clusterId, stamp]);
-        await again.stop();
-      } finally {
-        rmSync(dataDir, { recursive: true });
-      }
+      const dataDir = tempDir('thread');
+      const node = await operational({ thread, inMemory: false, dataDir });
+      assert.equal(node.dataDir, dataDir);
+      const { clusterId, clusterName, stamp } = node.view();
+      const second = new FunkNode(options({ thread, inMemory: false, dataDir, nodeId: 'a' }));
+      await assert.rejects(second.start(), { code: 'FUNK_DIRECTORY_LOCKED' });
+      await node.stop();
+      const again = new FunkNode(options({ thread, inMemory: false, dataDir, clusterName }));
+      await again.start();
+      assert.deepEqual([again.view().clusterId, again.view().stamp], [clusterId, stamp]);
+      await again.stop();
     });
 
     it('hands user events and queries on, and the answers back', async () => {

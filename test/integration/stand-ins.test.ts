@@ -1,8 +1,7 @@
 /** Stand-ins: nodes with default data directories in this process, where `halt` takes the place of a crash. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { connectManagement } from '../../src/client.ts';
@@ -14,13 +13,14 @@ import type { NodeView } from '../../src/model/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
 class Machine implements AsyncDisposable {
   readonly clusterName: string = freshClusterName();
   readonly #lines: string[] = [];
   readonly #logged: EventEmitter = new EventEmitter();
-  readonly #dataRoot: string = mkdtempSync(join(tmpdir(), 'funknode-stand-ins-'));
+  readonly #dataRoot: string = tempDir('stand-ins');
   readonly #nodes: LocalNode[] = [];
 
   async start(options: NodeOptions = {}): Promise<LocalNode> {

@@ -1,14 +1,14 @@
 /** Serf's snapshot file: read as real agents write it, written as they read it, whole after any crash. serf-wire.md 19.1. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Member } from '../../src/model/member.ts';
 import { GossipSnapshot } from '../../src/node/gossip-snapshot.ts';
 import { readSnapshot, snapshotLine, wholeSnapshot } from '../../src/wire/serf/snapshot-file.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { tellVectors, vectors } from '../vectors.ts';
 
 const { file: captured } = vectors<{ readonly file: string }>('snapshot.json');
@@ -68,8 +68,7 @@ describe('a snapshot file', () => {
 });
 
 describe('the snapshot of a running node', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-snapshot-'));
-  after(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir('snapshot');
 
   async function opened(name: string, rejoinsAfterLeave = false): Promise<GossipSnapshot> {
     const onWarning = (text: string): never => assert.fail(text);

@@ -1,17 +1,16 @@
 /** A reload: what a running node takes of changed settings, what it does not, and what it refuses. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { Keyring } from '../../src/core/swim/swim.ts';
 import { TagsTooLargeError } from '../../src/api/handle-errors.ts';
 import { withProblems } from '../../src/model/reload-report.ts';
 import { type ReloadParts, reloadNode } from '../../src/node/reload.ts';
+import { tempDir } from '../support/temp-dir.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'funk-reload-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = tempDir('reload');
 const keyringFile = join(folder, 'keys.json');
 const [first, second] = [1, 2].map((byte) => Buffer.alloc(32, byte).toString('base64')) as [string, string];
 const options: NodeOptions = { interface: '127.0.0.1', keyringFile, tag: { zone: 'a', old: 'x' } };

@@ -1,10 +1,9 @@
 /** Avahi resolves our mDNS records, and removes them after our goodbye packet. In a network namespace of its own. clusterfunk.md C5. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { runProgram, skipWithout } from './peer.ts';
 
@@ -16,28 +15,24 @@ const skip = needed.find((reason) => reason !== false) ?? (isRoot ? false : 'onl
 
 describe('Avahi', { skip }, () => {
   it('resolves our records, also with dots in names, and removes them after our goodbye', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-avahi-'));
-    try {
-      const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM];
-      const { present, browsed, left } = JSON.parse(await runProgram('unshare', words, 40_000));
-      assert.deepEqual(
-        present.map(({ name, address, port }: Record<string, unknown>) => [name, address, port]),
-        [
-          ['shop_mgmt_a\\.b', '10.77.0.1', 7948],
-          ['shop_serf_a\\.b', '10.77.0.1', 7946],
-        ],
-      );
-      assert.match(present[0].text, /"txtv=0"/);
-      assert.match(present[0].text, /"name=clusterfunk cluster node"/);
-      assert.match(present[0].host, /^a-b-[0-9a-f]{8}\.local$/);
-      assert.deepEqual(
-        browsed.map(({ instance }: Record<string, unknown>) => instance),
-        ['shop_mgmt_a.b', 'shop_serf_a.b'],
-        'and we see ourselves as we are, with a daemon on the same port',
-      );
-      assert.deepEqual(left, []);
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    const folder = tempDir('avahi');
+    const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM];
+    const { present, browsed, left } = JSON.parse(await runProgram('unshare', words, 40_000));
+    assert.deepEqual(
+      present.map(({ name, address, port }: Record<string, unknown>) => [name, address, port]),
+      [
+        ['shop_mgmt_a\\.b', '10.77.0.1', 7948],
+        ['shop_serf_a\\.b', '10.77.0.1', 7946],
+      ],
+    );
+    assert.match(present[0].text, /"txtv=0"/);
+    assert.match(present[0].text, /"name=clusterfunk cluster node"/);
+    assert.match(present[0].host, /^a-b-[0-9a-f]{8}\.local$/);
+    assert.deepEqual(
+      browsed.map(({ instance }: Record<string, unknown>) => instance),
+      ['shop_mgmt_a.b', 'shop_serf_a.b'],
+      'and we see ourselves as we are, with a daemon on the same port',
+    );
+    assert.deepEqual(left, []);
   });
 });

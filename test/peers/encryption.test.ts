@@ -1,12 +1,12 @@
 /** Encrypted clusters of real Serf agents and funknodes, and their keys managed from either side. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
 import { pause, skipWithout } from './peer.ts';
@@ -59,11 +59,10 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     JSON.parse(await readFile(join(folder, `${name}.json`), 'utf8'));
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'funk-keys-'));
+    folder = tempDir('keys');
   });
   after(async () => {
     await Promise.all(running.map((peer) => peer.kill()));
-    await rm(folder, { recursive: true });
   });
 
   it('forms, and changes its key by either program without a false failure', async () => {

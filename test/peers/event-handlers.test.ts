@@ -1,12 +1,12 @@
 /** A Serf agent and a funknode run the same script with the same input and environment. serf-wire.md 19.3. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { freshClusterName } from '../e2e/node-process.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { skipWithout } from './peer.ts';
 import { SerfAgent } from './serf-agent.ts';
@@ -16,7 +16,7 @@ const OURS = /^SERF_TAG_(?:EP|FN|CLUSTERFUNK|SERVICE)|^SERF_SELF_NAME|^SERF_TAG_
 
 describe('event handlers', { skip: skipWithout('serf') }, () => {
   it('get the same input from a node as from an agent, and can answer queries', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-handlers-'));
+    const folder = tempDir('handlers');
     const script = (who: string): string =>
       `member-join,user,query:load={ echo "== $SERF_EVENT"; env | grep ^SERF_ | sort; cat; } >> ${join(folder, who)}; echo from ${who}`;
     const tags = ['-tag', 'role=web', '-tag', 'data-center=ams'];
@@ -75,7 +75,6 @@ describe('event handlers', { skip: skipWithout('serf') }, () => {
       );
     } finally {
       await Promise.all([agent.kill(), third.kill()]);
-      rmSync(folder, { recursive: true });
     }
   });
 });

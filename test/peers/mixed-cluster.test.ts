@@ -3,12 +3,12 @@
  * alike. Once in plain text, once encrypted and compressed with the key changed under way.
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import { budget } from '../budget.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { pause, PeerProcess, runProgram, skipWithout, withQueryRetries } from './peer.ts';
 import { freePort } from '../support/ports.ts';
@@ -70,7 +70,7 @@ class Peer {
 class Mixed implements AsyncDisposable {
   readonly peers: Map<string, Peer> = new Map();
   readonly #isEncrypted: boolean;
-  readonly #folder: string = mkdtempSync(join(tmpdir(), 'funknode-mixed-'));
+  readonly #folder: string = tempDir('mixed');
 
   constructor(isEncrypted: boolean) {
     this.#isEncrypted = isEncrypted;

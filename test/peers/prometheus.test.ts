@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { createHttpServer, type HttpServer } from '../../src/servers/metrics/http-server.ts';
@@ -11,6 +10,7 @@ import type { NodeMetrics } from '../../src/servers/metrics/node-metrics.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { countingStats, LineLogger, sampleMetrics } from '../servers/metrics/sample-node.ts';
 import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { peerOrSkip } from './peer.ts';
 import { failTest } from '../fake-failures.ts';
@@ -113,7 +113,7 @@ describe('peers: Prometheus', () => {
   }, async (test) => {
     const prometheus = peerOrSkip(test, 'prometheus');
     if (prometheus === undefined) return;
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-prometheus-'));
+    const folder = tempDir('prometheus');
     const trio = await threeNodes();
     const port = await freePort();
     const base = `http://127.0.0.1:${port}`;
@@ -194,7 +194,6 @@ describe('peers: Prometheus', () => {
     } finally {
       await stop(child);
       await trio.close();
-      rmSync(folder, { recursive: true, force: true });
     }
   });
 });

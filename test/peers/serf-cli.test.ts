@@ -3,11 +3,11 @@
  * what it prints, and how it exits, is compared.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
 import { pause, skipWithout } from './peer.ts';
@@ -65,7 +65,7 @@ async function compare(
 }
 
 describe('the serf command line on a funknode', { skip: skipWithout('serf'), timeout: 240_000 }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-serf-cli-'));
+  const folder = tempDir('serf-cli');
   const running: (SerfAgent | FunknodeProgram)[] = [];
   const rpcs: [string, string] = ['', ''];
   let s1: SerfAgent;
@@ -89,7 +89,6 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
 
   after(async () => {
     await Promise.all(running.map((peer) => peer.kill()));
-    rmSync(folder, { recursive: true, force: true });
   });
 
   it('members and info', async (t) => {

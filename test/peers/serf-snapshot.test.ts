@@ -1,11 +1,10 @@
 /** A node and a real Serf agent rejoin by each other's snapshot files after they were killed. serf-wire.md 19.1. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { FunknodeProgram } from './funknode-program.ts';
 import { skipWithout } from './peer.ts';
@@ -13,7 +12,7 @@ import { SerfAgent } from './serf-agent.ts';
 
 describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {
   it('written by either are read by the other, and bring a killed process back without an operator', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-snapshots-'));
+    const folder = tempDir('snapshots');
     const file = (name: string): string => join(folder, name);
     const running: { kill(): Promise<void> }[] = [];
     const agent = async (name: string, args: readonly string[], at?: SerfAgent['address']): Promise<SerfAgent> => {
@@ -59,7 +58,6 @@ describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {
       );
     } finally {
       await Promise.all(running.map((one) => one.kill()));
-      rmSync(folder, { recursive: true });
     }
   });
 });

@@ -1,18 +1,18 @@
 /** Recipes in a secured cluster: on embedded nodes, and remotely with each kind of credential. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { connectManagement, type Credential, logIn, type ManagementClient, readCredential } from '../../src/client.ts';
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { readCredentials, storeCredential } from '../../src/io/tls/credential-file.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
-const folder = mkdtempSync(join(tmpdir(), 'funknode-recipes-'));
+const folder = tempDir('recipes');
 // The first node writes the credential of the user `root` there.
 process.env['XDG_CONFIG_HOME'] = folder;
 const common = { clusterName: `secured-recipes-${process.pid}`, interface: '127.0.0.1' };
@@ -40,7 +40,6 @@ describe('recipes in a secured cluster', () => {
   after(async () => {
     admin?.close();
     await voter.stop();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   it('work on an embedded voter', () => exercise(coordination(voter, { namespace: 'shop' })));

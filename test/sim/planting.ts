@@ -3,10 +3,10 @@
  * Nothing in the shipped code knows of this (testing.md 6).
  */
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { tempDir } from '../support/temp-dir.ts';
 
 export interface Change {
   /** Below `dist/`. */
@@ -31,7 +31,7 @@ export function plant(change: Change): string {
 
 /** A copy of these parts of `dist/`, which {@link removePlanted} removes. */
 export function copyBuilt(parts: readonly string[]): string {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-planted-'));
+  const folder = tempDir('planted');
   folders.push(folder);
   for (const part of [...parts, 'test/support']) {
     mkdirSync(join(folder, part), { recursive: true });

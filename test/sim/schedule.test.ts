@@ -1,12 +1,12 @@
 /** Schedules: a run with every option and every fault written down, and those that are played for ever (test/scenarios/cluster/). */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { present } from '../../src/base/assert.ts';
+import { tempDir } from '../support/temp-dir.ts';
 import { readSchedule, runCommandLine } from './main.ts';
 import { OLD_BUGS } from './old-bugs.ts';
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
@@ -59,7 +59,7 @@ describe('schedules', () => {
   });
 
   it('are written and played from the command line, which names a file that it cannot read', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-schedule-'));
+    const folder = tempDir('schedule');
     const path = join(folder, 'seed-8.json');
     const lines: string[] = [];
     const print = (text: string): number => lines.push(text);

@@ -2,14 +2,13 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from './source-tree.ts';
 
-const scratch: string = mkdtempSync(join(tmpdir(), 'funknode-runner-'));
-after(() => rmSync(scratch, { recursive: true, force: true }));
+const scratch: string = tempDir('runner');
 
 interface Outcome {
   readonly status: number | null;
@@ -20,8 +19,8 @@ interface Outcome {
 
 /** `failures` says how many times `test/e2e/NAME.test.ts` fails before it passes. */
 function runProject(flakyList: string, failures: Readonly<Record<string, number>>): Outcome {
-  const root = mkdtempSync(join(scratch, 'project-'));
-  for (const path of ['run.js', 'budget.js', 'tools'])
+  const root = tempDir('project', scratch);
+  for (const path of ['run.js', 'budget.js', 'support', 'tools'])
     cpSync(join(ROOT, 'dist/test', path), join(root, 'dist/test', path), { recursive: true });
   for (const folder of ['test/e2e', 'dist/test/e2e']) mkdirSync(join(root, folder), { recursive: true });
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');

@@ -1,6 +1,5 @@
 /** Finds the options of the public API in the shipped declaration files, with the compiler's own view of their JSDoc. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import {
   API,
@@ -11,6 +10,7 @@ import {
   SymbolFlags,
   type Type,
 } from 'typescript/unstable/sync';
+import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from './source-tree.ts';
 
 export interface PublicOption {
@@ -38,7 +38,7 @@ export function readPublicOptions(): PublicOption[] {
   const files = Object.keys(exports)
     .filter((path) => !path.endsWith('.json'))
     .map((path) => join(ROOT, 'dist/lib/src', `${path === '.' ? 'index' : path}.d.cts`));
-  const directory = mkdtempSync(join(tmpdir(), 'funknode-options-'));
+  const directory = tempDir('options');
   const config = join(directory, 'tsconfig.json');
   const compilerOptions = {
     strict: true,

@@ -7,11 +7,11 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { addressOf, cutOff, MIDDLE, reconnect, namespaceOf } from '../network-namespaces.ts';
 import { freshClusterName } from '../node-process.ts';
@@ -23,7 +23,7 @@ const ALL: readonly number[] = [1, 2, 3, 4];
 const NON_VOTER = 4;
 const SETTLED_MS = 60_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'funknode-writers-'));
+const folder = tempDir('writers');
 const cluster = freshClusterName();
 const register = new WriterRegister();
 /** For each shard the last writer, and the time of its write. */

@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { EtcdCertificates } from '../../../src/io/etcd-client/etcd-certificates.ts';
 import { NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
 
 describe('the certificates for an etcd', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-certificates-'));
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = tempDir('certificates');
   const fileWith = (name: string, content: string | Uint8Array): string => {
     writeFileSync(join(folder, name), content);
     return join(folder, name);

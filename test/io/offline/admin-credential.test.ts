@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { adminCredential } from '../../../src/io/offline/admin-credential.ts';
 import { NothingToRecoverError } from '../../../src/io/offline/offline-recovery.ts';
 import { IdentityFolder, identityOf } from '../../../src/io/tls/identity-folder.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from '../tls/test-authority.ts';
 
-const base = mkdtempSync(join(tmpdir(), 'funk-admin-'));
-after(() => rmSync(base, { recursive: true, force: true }));
+const base = tempDir('admin');
 const ours = new TestAuthority();
 
 function dataOf(name: string, authority: TestAuthority['authority'] | undefined): string {

@@ -1,9 +1,8 @@
 /** Counters of a restored or forced cluster start above all that earlier clusters issued. raft.md I-29. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it, type TestContext } from 'node:test';
+import { describe, it, type TestContext } from 'node:test';
 import { concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
@@ -16,6 +15,7 @@ import { copyDirectory, forceNewCluster, type RestoreOptions, restoreBackup, set
 import { encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';
 import { type BackupFile, decodeBackup, encodeBackup } from '../../../src/wire/raft/backup-file.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const N1 = 'n1' as NodeId;
 const TAKEN_AT = Date.UTC(2027, 0, 31, 12);
@@ -24,9 +24,8 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
 const PUT: KvItem = { kind: 'store', operation: { kind: 'put', key: utf8('a'), value: utf8('1'), prevKv: false } };
 const ADD_USER: KvItem = { kind: 'auth', change: { kind: 'addUser', user: 'ann', passwordHash: '' } };
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-floor-'));
-after(() => rmSync(root, { recursive: true, force: true }));
-const newFolder = (): string => join(mkdtempSync(join(root, 'n')), 'data');
+const root: string = tempDir('floor');
+const newFolder = (): string => join(tempDir('n', root), 'data');
 
 function toFile(backup: Backup): BackupFile {
   return decodeBackup(concatBytes([...encodeBackup(backup)])) as BackupFile;

@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, describe, it } from 'node:test';
@@ -16,6 +15,7 @@ import { budget } from '../../budget.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { skipWithoutNamespaces } from '../../e2e/network-namespaces.ts';
 import { programPath } from '../../peers/peer.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 
 const HOLD: string = fileURLToPath(new URL('../storage/programs/hold-directory.js', import.meta.url));
@@ -26,9 +26,9 @@ const WITHOUT_FLOCK = '';
 const LOCKED = /FUNK_DIRECTORY_LOCKED|is locked by another running node/;
 const HOLDS = /"isNew"|"event":"started"/;
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-lock-'));
+const root: string = tempDir('lock');
 const children: ChildProcess[] = [];
-const newDirectory = (): string => mkdtempSync(join(root, 'data-'));
+const newDirectory = (): string => tempDir('data', root);
 
 interface Started {
   /** The line that says whether the process holds the directory. */
@@ -89,7 +89,6 @@ async function withoutFlock<T>(work: () => Promise<T>): Promise<T> {
 describe('the lock of a data directory on Linux', { skip: process.platform !== 'linux' && 'requires Linux' }, () => {
   after(() => {
     for (const child of children) child.kill('SIGKILL');
-    rmSync(root, { recursive: true, force: true });
   });
 
   for (const [holder, holderPath, other, otherPath] of [

@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { join } from 'node:path';
-import { after, afterEach, describe, it, mock } from 'node:test';
+import { afterEach, describe, it, mock } from 'node:test';
 import { listenForStop } from '../../../cmd/funknode/signals.ts';
 import { chooseInterface, type Host } from '../../../src/config/host-interface.ts';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
@@ -21,10 +21,11 @@ import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { bindAny } from '../../../src/io/transport/bind.ts';
 import { probeOf } from '../../../src/node/application-check.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const root: string = fs.mkdtempSync(join(os.tmpdir(), 'funknode-systems-'));
+const root: string = tempDir('systems');
 const real = { platform: process.platform, env: process.env, ...fs };
-const newDirectory = (): string => fs.mkdtempSync(join(root, 'data-'));
+const newDirectory = (): string => tempDir('data', root);
 
 function simulate(platform: NodeJS.Platform): void {
   Object.defineProperty(process, 'platform', { value: platform });
@@ -69,7 +70,6 @@ afterEach(() => {
   mock.restoreAll();
   syncBuiltinESMExports();
 });
-after(() => fs.rmSync(root, { recursive: true, force: true }));
 
 describe('the lock of a data directory', () => {
   for (const [platform, flags, conflict] of [

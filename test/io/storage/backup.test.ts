@@ -1,9 +1,8 @@
 /** Backups: files that prove themselves, never overwrite, and are restored where nothing is. raft.md 14, R-4, R-5. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { logOfNewCluster } from '../../../src/core/cluster/identity/cluster-creation.ts';
 import { copyOfLog } from '../../../src/core/cluster/replica/recovered-state.ts';
@@ -27,9 +26,9 @@ import { type BackupFile, decodeBackup, encodeBackup, encodePaddedBackup } from 
 import { encodeKvCommand } from '../../../src/wire/command/command.ts';
 import { encodeKvItem, type KvItem } from '../../../src/wire/kv/batch.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-backup-'));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root: string = tempDir('backup');
 let files = 0;
 
 function newPath(): string {

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { after, afterEach, describe, it } from 'node:test';
+import { afterEach, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
@@ -29,10 +28,11 @@ import { encodeConfiguration } from '../../../src/wire/raft/entry.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
 import { encodeIdentity } from '../../../src/wire/raft/identity.ts';
 import type { LogRecord } from '../../../src/wire/raft/record.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { CLUSTER, CONFIGURATION, entries, entry, snapshotMeta } from './log-model.ts';
 import { refusal } from './refusal.ts';
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-storage-'));
+const root: string = tempDir('storage');
 const term = 1 as Term;
 let folders = 0;
 
@@ -90,8 +90,6 @@ async function hold(...args: string[]): Promise<Held> {
 afterEach(() => {
   for (const child of children) child.kill('SIGKILL');
 });
-
-after(() => rmSync(root, { recursive: true, force: true }));
 
 describe('a data directory', () => {
   it('keeps the node, its data id, its cluster, its vote and its log', async () => {

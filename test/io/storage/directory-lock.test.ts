@@ -1,19 +1,19 @@
 /** BusyBox has a `flock` of its own, which knows fewer options than that of util-linux. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { chooseSlot } from '../../../src/io/storage/data-slots.ts';
 import { DirectoryLockedError, FlockUnusableError } from '../../../src/io/storage/disk-errors.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { refusal } from './refusal.ts';
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-lock-'));
+const root: string = tempDir('lock');
 
 /** A folder for PATH with a `flock` that takes the options of BusyBox's alone, and ends with 1 for others as for a lock of somebody else. */
 function busyBoxFolder(then: string = 'exec "$real" "$@"'): string {
-  const folder = mkdtempSync(join(root, 'busybox-'));
+  const folder = tempDir('busybox', root);
   const script = `#!/bin/sh
 for word in "$@"; do
   case $word in
@@ -34,16 +34,15 @@ describe('a data directory with the flock of BusyBox, as on Alpine', {
   const { PATH } = process.env;
   after(() => {
     process.env['PATH'] = PATH;
-    rmSync(root, { recursive: true, force: true });
   });
 
   it('locks, finds locked, and chooses among slots', async () => {
     process.env['PATH'] = `${busyBoxFolder()}:${PATH}`;
-    const path = mkdtempSync(join(root, 'data-'));
+    const path = tempDir('data', root);
     const first = await openDataDirectory(path);
     await refusal(openDataDirectory(path), DirectoryLockedError);
     await first.release();
-    const base = mkdtempSync(join(root, 'data-'));
+    const base = tempDir('data', root);
     const choices = [await chooseSlot(base, 'alpine'), await chooseSlot(base, 'alpine')];
     assert.deepEqual(
       choices.map((choice) => choice.path.slice(base.length)),
@@ -54,7 +53,7 @@ describe('a data directory with the flock of BusyBox, as on Alpine', {
 
   it('takes no complaint for a lock of another', async () => {
     process.env['PATH'] = `${busyBoxFolder('echo "flock: bad address" >&2; exit 1')}:${PATH}`;
-    const error = await refusal(openDataDirectory(mkdtempSync(join(root, 'data-'))), FlockUnusableError);
+    const error = await refusal(openDataDirectory(tempDir('data', root)), FlockUnusableError);
     assert.match(error.message, /`flock` exited with 1: flock: bad address$/);
   });
 });

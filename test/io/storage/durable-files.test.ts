@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { after, describe, it, mock } from 'node:test';
+import { describe, it, mock } from 'node:test';
 import { makeFolder, prepareDirectory } from '../../../src/io/storage/data-directory.ts';
 import { placeLog } from '../../../src/io/storage/log-folder.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
@@ -13,11 +12,11 @@ import { writeCredential } from '../../../src/io/tls/credential-file.ts';
 import { IdentityFolder, type KeptIdentity } from '../../../src/io/tls/identity-folder.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { keepRound } from '../../../src/node/security/secure-rounds.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { skipOnWindows, skipUnderWine } from '../../tools/platform-needs.ts';
 
 const NOBODY = 65_534;
-const root = fs.mkdtempSync(join(tmpdir(), 'funknode-durable-'));
-after(() => fs.rmSync(root, { recursive: true, force: true }));
+const root = tempDir('durable');
 
 function newIdentity(): KeptIdentity {
   const [domain, now, { privateKey: key, publicKey }] = [newDomain(), Date.now(), newKeyPair()];
@@ -80,7 +79,7 @@ describe('a power failure loses nothing of', () => {
   };
   for (const [name, work] of Object.entries(cases))
     it(name, { skip: name.includes('--wal-dir') && skipUnderWine('junctions') }, () => {
-      const base = fs.mkdtempSync(join(root, 'case-'));
+      const base = tempDir('case', root);
       assert.deepEqual(
         unsyncedAfter(base, () => work(base)),
         [],
@@ -88,7 +87,7 @@ describe('a power failure loses nothing of', () => {
     });
 
   it('a change in tls/', () => {
-    const base = fs.mkdtempSync(join(root, 'case-'));
+    const base = tempDir('case', root);
     const folder = new IdentityFolder(base);
     folder.create({ material, authority }, [], { isUnfinished: true });
     const next = createAuthority(newDomain(), Date.now());
@@ -105,7 +104,7 @@ describe('a power failure loses nothing of', () => {
 
 describe('replacing tls/', () => {
   it('leaves a complete identity when the process is killed before the last rename', () => {
-    const folder = new IdentityFolder(fs.mkdtempSync(join(root, 'case-')));
+    const folder = new IdentityFolder(tempDir('case', root));
     const [before, next] = [newIdentity(), newIdentity()];
     folder.create(before, []);
     const { renameSync } = fs;
@@ -118,7 +117,7 @@ describe('replacing tls/', () => {
   });
 
   it("keeps the operator's copy in tls.old", () => {
-    const folder = new IdentityFolder(fs.mkdtempSync(join(root, 'case-')));
+    const folder = new IdentityFolder(tempDir('case', root));
     folder.create(newIdentity(), []);
     fs.renameSync(folder.path, `${folder.path}.old`);
     assert.equal(folder.read(), undefined);

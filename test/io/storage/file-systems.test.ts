@@ -1,14 +1,14 @@
 /** The log on file systems of each kind that can be mounted here, in mount namespaces of their own. testing.md 5. */
 // Command: npm run test:real
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../../budget.ts';
 import { skipWithoutMounts } from '../../e2e/small-disk.ts';
 import { programPath, runProgram } from '../../peers/peer.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('./programs/drive-log.js', import.meta.url));
 const STEPS = budget({ full: 200, long: 5_000 });
@@ -26,8 +26,7 @@ function skipWithoutImages(kind: string): string | false {
 }
 
 describe('the log on a file system', { skip: skipWithoutMounts() }, () => {
-  const root = mkdtempSync(join(tmpdir(), 'funknode-mounts-'));
-  after(() => rmSync(root, { recursive: true, force: true }));
+  const root = tempDir('mounts');
 
   async function drive(kind: string, mount: string): Promise<string> {
     const folder = join(root, kind);

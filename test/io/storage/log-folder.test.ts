@@ -1,37 +1,33 @@
 import assert from 'node:assert/strict';
-import { lstatSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { lstatSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DataLostError } from '../../../src/io/storage/disk-errors.ts';
 import type { ClusterId } from '../../../src/model/ids.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { skipUnderWine } from '../../tools/platform-needs.ts';
 
 test('the log of a new node is in the folder of --wal-dir, where it stays, and is missed when that is not mounted', {
   skip: skipUnderWine('junctions'),
 }, async () => {
-  const root = mkdtempSync(join(tmpdir(), 'funknode-wal-'));
+  const root = tempDir('wal');
   const [folder, walDir] = [join(root, 'data'), join(root, 'fast')];
-  try {
-    const first = await openDataDirectory(folder, { walDir });
-    await first.log.identify('A'.repeat(22) as ClusterId);
-    await first.release();
-    assert.equal(lstatSync(join(folder, 'wal')).isSymbolicLink(), true);
-    const [log = '', ...others] = readdirSync(walDir);
-    assert.deepEqual(others, []);
-    assert.notEqual(readdirSync(join(walDir, log)).length, 0);
-    const second = await openDataDirectory(folder);
-    assert.deepEqual([second.isNew, second.dataId], [false, first.dataId], 'without the option as well');
-    await second.release();
-    renameSync(walDir, `${walDir}.away`);
-    await assert.rejects(openDataDirectory(folder, { walDir }), DataLostError);
-    renameSync(`${walDir}.away`, walDir);
-    const third = await openDataDirectory(folder, { walDir });
-    const next = await third.startOver();
-    await next.release();
-    assert.equal(readdirSync(walDir).length, 2, 'a node that starts over has a new log there');
-  } finally {
-    rmSync(root, { recursive: true });
-  }
+  const first = await openDataDirectory(folder, { walDir });
+  await first.log.identify('A'.repeat(22) as ClusterId);
+  await first.release();
+  assert.equal(lstatSync(join(folder, 'wal')).isSymbolicLink(), true);
+  const [log = '', ...others] = readdirSync(walDir);
+  assert.deepEqual(others, []);
+  assert.notEqual(readdirSync(join(walDir, log)).length, 0);
+  const second = await openDataDirectory(folder);
+  assert.deepEqual([second.isNew, second.dataId], [false, first.dataId], 'without the option as well');
+  await second.release();
+  renameSync(walDir, `${walDir}.away`);
+  await assert.rejects(openDataDirectory(folder, { walDir }), DataLostError);
+  renameSync(`${walDir}.away`, walDir);
+  const third = await openDataDirectory(folder, { walDir });
+  const next = await third.startOver();
+  await next.release();
+  assert.equal(readdirSync(walDir).length, 2, 'a node that starts over has a new log there');
 });

@@ -1,9 +1,8 @@
 /** Directories in which a part is gone, or that are another cluster's: refused, and what then. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { DamagedLogError, IdentityMismatchError } from '../../../src/io/storage/disk-errors.ts';
@@ -11,10 +10,11 @@ import { inspectDirectory, requireNodeData, setAside } from '../../../src/io/off
 import { CurrentStorage } from '../../../src/io/storage/current-storage.ts';
 import { encodeCommand } from '../../../src/wire/command/command.ts';
 import { encodeConfiguration } from '../../../src/wire/raft/entry.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { CLUSTER, CONFIGURATION } from './log-model.ts';
 import { refusal } from './refusal.ts';
 
-const root: string = mkdtempSync(join(tmpdir(), 'funknode-refused-'));
+const root: string = tempDir('refused');
 const term = 1 as Term;
 let folders = 0;
 
@@ -42,8 +42,6 @@ async function writeMember(path: string, clusterName: string): Promise<void> {
 }
 
 describe('a data directory', () => {
-  after(() => rmSync(root, { recursive: true }));
-
   for (const [part, damage] of [
     ['IDENTITY', 'gone'],
     ['IDENTITY', 'garbage'],

@@ -1,10 +1,10 @@
 /** A real log on a real disk, in a folder that goes away with it. For measurements. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { StorageStats } from '../../../src/model/node-stats.ts';
 import type { LogStore } from '../../../src/model/ports/log-store.ts';
 import { openDataDirectory } from '../../../src/io/storage/data-directory.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { CLUSTER } from './log-model.ts';
 
 export interface ScratchLog {
@@ -18,7 +18,7 @@ export interface ScratchLog {
 }
 
 export async function openScratchLog(under: string = tmpdir()): Promise<ScratchLog> {
-  const folder = mkdtempSync(join(under, 'funknode-bench-'));
+  const folder = tempDir('funknode-bench', under);
   const open = async (): Promise<ScratchLog> => {
     const start = performance.now();
     const directory = await openDataDirectory(folder);

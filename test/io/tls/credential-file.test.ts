@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import {
   type Credential,
   CredentialFileError,
@@ -12,10 +11,10 @@ import {
   readCredentials,
   storeCredential,
 } from '../../../src/io/tls/credential-file.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { reportedMode } from '../../tools/platform-needs.ts';
 
-const base = mkdtempSync(join(tmpdir(), 'funk-credentials-'));
-after(() => rmSync(base, { recursive: true, force: true }));
+const base = tempDir('credentials');
 
 const ROOT: Credential = {
   clusterName: 'shop',

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { OwnCertificateError, OwnCertificates } from '../../../src/io/tls/own-certificates.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
 import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from './test-authority.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'funk-own-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = tempDir('own');
 const ours = new TestAuthority();
 const [caFile, certFile, keyFile] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => join(folder, name)) as [
   string,

@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { IdentityFolder } from '../../../src/io/tls/identity-folder.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -11,9 +8,9 @@ import { CertificateRenewal } from '../../../src/node/security/certificate-renew
 import { openSecurity } from '../../../src/node/security/open-security.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const dataDir = mkdtempSync(join(tmpdir(), 'funk-renewal-'));
-after(() => rmSync(dataDir, { recursive: true, force: true }));
+const dataDir = tempDir('renewal');
 const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true };
 const clock = { logger: new KeptLog(), now: Date.now };
 

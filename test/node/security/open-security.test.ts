@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { ConfigError } from '../../../src/config/config-error.ts';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { certificatesIn, IdentityFolder, IdentityFolderError } from '../../../src/io/tls/identity-folder.ts';
@@ -14,11 +13,11 @@ import { openSecurity, type SecurityStart } from '../../../src/node/security/ope
 import { keepRound } from '../../../src/node/security/secure-rounds.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { skipOnWindows } from '../../tools/platform-needs.ts';
 
 const DAY_MS = 86_400_000;
-const base = mkdtempSync(join(tmpdir(), 'funk-identity-'));
-after(() => rmSync(base, { recursive: true, force: true }));
+const base = tempDir('identity');
 const settings = resolveNodeConfig({ interface: '127.0.0.1' });
 const log = new KeptLog();
 

@@ -1,31 +1,27 @@
 /** The password that a node finds in its data directory. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { takeRootPassword } from '../../../src/node/security/root-password.ts';
 import { Users } from '../../servers/access/users.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 test('root gets it, and may do everything again; the file is gone', async () => {
   const users = new Users();
   await users.enforce();
   const access = users.node();
-  const folder = await mkdtemp(join(tmpdir(), 'root-'));
+  const folder = tempDir('root');
   const path = join(folder, 'ROOT-PASSWORD');
-  try {
-    await writeFile(path, 'found');
-    let end = (): void => undefined;
-    await new Promise<void>((resolve) => {
-      const logger: Logger = { log: () => resolve(), child: () => logger };
-      end = takeRootPassword(folder, { store: users.store, logins: access, logger });
-    });
-    end();
-    assert.equal(existsSync(path), false);
-    assert.notEqual(await access.logIn('root', 'found'), undefined);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  await writeFile(path, 'found');
+  let end = (): void => undefined;
+  await new Promise<void>((resolve) => {
+    const logger: Logger = { log: () => resolve(), child: () => logger };
+    end = takeRootPassword(folder, { store: users.store, logins: access, logger });
+  });
+  end();
+  assert.equal(existsSync(path), false);
+  assert.notEqual(await access.logIn('root', 'found'), undefined);
 });

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
@@ -11,8 +10,9 @@ import { secureWhenLed } from '../../../src/node/security/secure-cluster.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { KeptLog } from '../../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const base = mkdtempSync(join(tmpdir(), 'funk-secure-'));
+const base = tempDir('secure');
 const configHome = process.env['XDG_CONFIG_HOME'];
 after(() => {
   rmSync(base, { recursive: true, force: true });

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { PlainConnections } from '../../../src/io/tls/tls-identity.ts';
 import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
@@ -13,6 +10,7 @@ import { keepRound, keptRound, SecureRounds } from '../../../src/node/security/s
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
 const authority = new TestAuthority();
 
@@ -107,8 +105,7 @@ describe('a running cluster that is secured', () => {
   });
 
   it('is remembered by its nodes', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funk-rounds-'));
-    after(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = tempDir('rounds');
     keepRound(folder, 'refused');
     assert.equal(keptRound(folder), undefined, 'it was created secured');
     keepRound(folder, 'sent');

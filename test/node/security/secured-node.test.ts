@@ -1,12 +1,9 @@
 /** All ports of a secured node, on real sockets. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { createServer, get } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { connectKv, portKindAt } from '../../../src/client.ts';
@@ -19,15 +16,15 @@ import { FunkNode } from '../../../src/node/library/funk-node.ts';
 import { LocalNode } from '../../../src/node/local-node.ts';
 import { PeerLinks } from '../../../src/io/transport/peer-links.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { RecordingRelay } from '../../tools/recording-relay.ts';
 import { secureData } from '../../io/tls/secured-data.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 
 const ours = new TestAuthority();
-const dataDir = mkdtempSync(join(tmpdir(), 'funk-ports-'));
+const dataDir = tempDir('ports');
 // The node leaves a credential of the user `root` there.
 process.env['XDG_CONFIG_HOME'] = dataDir;
-after(() => rmSync(dataDir, { recursive: true, force: true }));
 
 /** The first bytes that a port answers to a request of HTTP; empty when it closes the connection. */
 async function answer(at: Endpoint, client: SecureConnect, path: string): Promise<string> {

@@ -1,11 +1,11 @@
 /** The audit log: what is kept, what is written, and where. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { certified } from './users.ts';
 import { reportedMode } from '../../tools/platform-needs.ts';
 
@@ -28,24 +28,20 @@ test('lines go to the log of the node; of a flood only the number is told', () =
 });
 
 test('a file of its own has a line of JSON for each, and only its owner reads it', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'audit-'));
+  const folder = tempDir('audit');
   const file = join(folder, 'audit.json');
   const failures: string[] = [];
   const logger: Logger = { log: (_level, event) => void failures.push(event), child: () => logger };
-  try {
-    const audit = new AuditLog({ file, logger, wall: () => 0, appliedIndex: () => 7 });
-    for (const method of ['S/A', 'S/B']) audit.add(certified('ann'), ANN, method, REFUSAL);
-    await audit.written();
-    const lines = (await readFile(file, 'utf8')).trim().split('\n');
-    const line = { time: '1970-01-01T00:00:00.000Z', address: '127.0.0.1:5', user: 'ann', method: 'S/A' };
-    assert.deepEqual(JSON.parse(lines[0] ?? ''), { ...line, outcome: 'user ann may not', logIndex: 7 });
-    assert.equal(lines.length, 2);
-    assert.equal((await stat(file)).mode & 0o777, reportedMode(0o600));
-    await rm(folder, { recursive: true });
-    audit.add(certified('ann'), ANN, 'S/C', REFUSAL);
-    await audit.written();
-    assert.deepEqual(failures, ['auditFailed']);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  const audit = new AuditLog({ file, logger, wall: () => 0, appliedIndex: () => 7 });
+  for (const method of ['S/A', 'S/B']) audit.add(certified('ann'), ANN, method, REFUSAL);
+  await audit.written();
+  const lines = (await readFile(file, 'utf8')).trim().split('\n');
+  const line = { time: '1970-01-01T00:00:00.000Z', address: '127.0.0.1:5', user: 'ann', method: 'S/A' };
+  assert.deepEqual(JSON.parse(lines[0] ?? ''), { ...line, outcome: 'user ann may not', logIndex: 7 });
+  assert.equal(lines.length, 2);
+  assert.equal((await stat(file)).mode & 0o777, reportedMode(0o600));
+  await rm(folder, { recursive: true });
+  audit.add(certified('ann'), ANN, 'S/C', REFUSAL);
+  await audit.written();
+  assert.deepEqual(failures, ['auditFailed']);
 });

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
@@ -18,6 +17,7 @@ import { foreignHost, isForeignScript } from '../../../src/servers/console/askin
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { FakeAuthStore } from '../management/fake-auth-store.ts';
 import { LineLogger } from '../metrics/sample-node.ts';
@@ -36,7 +36,7 @@ interface Answer {
 }
 
 describe('the console at the HTTP port', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'console-'));
+  const folder = tempDir('console');
   const servers: HttpServer[] = [];
 
   before(() => {
@@ -45,7 +45,6 @@ describe('the console at the HTTP port', () => {
   });
   after(async () => {
     await Promise.all(servers.map((server) => server.close()));
-    rmSync(folder, { recursive: true });
   });
 
   async function serve(

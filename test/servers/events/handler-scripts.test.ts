@@ -1,9 +1,8 @@
 /** Scripts for events: which they want, what they are told, and what bounds them. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it, mock } from 'node:test';
+import { describe, it, mock } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { AgentEvents } from '../../../src/servers/events/agent-events.ts';
 import type { AgentTiming } from '../../../src/model/agent-event.ts';
@@ -16,6 +15,7 @@ import type { NodeEvent } from '../../../src/model/node-event.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { failTest } from '../../fake-failures.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { skipOnWindows } from '../../tools/platform-needs.ts';
 
@@ -150,8 +150,7 @@ describe('events for handlers', () => {
 });
 
 describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-handlers-'));
-  after(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir('handlers');
 
   const warnings: string[] = [];
   const logger: Logger = {

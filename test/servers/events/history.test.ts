@@ -1,18 +1,17 @@
 /** The history of a node: records of events with their cause, and the files that keep them. */
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
 import type { HistoryRecord } from '../../../src/model/history.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { HistoryFile } from '../../../src/servers/events/history-file.ts';
 import { keepHistory } from '../../../src/servers/events/node-history.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'funk-history-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = tempDir('history');
 
 /** `n1:1`: node and boot; each gets the shards at its place in `owners`. */
 function mapOf(owners: readonly string[], ownerOf: readonly number[]): ShardMap {

@@ -1,13 +1,13 @@
 /** clusterfunk's services, asked by a client that was built from their description alone: no file of `proto/` is read here. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { Client, credentials, Metadata, type ServiceDefinition, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { NotLeaderError, RefusedError } from '../../../src/api/handle-errors.ts';
 import { FakeNodeHandle, fakeMemberId, fakeView } from '../../fake-node-handle.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { CONTRACT } from './clusterfunk-contract.ts';
 import { type ClusterOfTwo, clusterOfTwo, serve, type ServedNode } from './cluster-of-two.ts';
 
@@ -20,7 +20,7 @@ service ClusterLeaderService { rpc ConfirmShardMap(ConfirmShardMapRequest) retur
 
 type Answer = Record<string, unknown>;
 
-const folder = mkdtempSync(join(tmpdir(), 'funk-contract-'));
+const folder = tempDir('contract');
 writeFileSync(join(folder, 'm.proto'), CONTRACT);
 writeFileSync(join(folder, 'l.proto'), LEADER_CONTRACT);
 const loaded = loadSync(['m.proto', 'l.proto'], {
@@ -32,7 +32,6 @@ const loaded = loadSync(['m.proto', 'l.proto'], {
 });
 const management = loaded['managepb.ClusterManagement'] as ServiceDefinition;
 const leaderService = loaded['clusterpb.ClusterLeaderService'] as ServiceDefinition;
-after(() => rmSync(folder, { recursive: true }));
 
 /** One call over a connection of its own. */
 function ask(to: ServedNode, rpc: string, request: object = {}, service = management): Promise<Answer> {

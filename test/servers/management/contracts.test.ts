@@ -2,11 +2,11 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { describe, it } from 'node:test';
 import { loadSync } from '@grpc/proto-loader';
+import { tempDir } from '../../support/temp-dir.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
 interface Field {
@@ -82,20 +82,16 @@ describe('proto/', () => {
 
 describe('src/gen', () => {
   it('is what the generator writes today', () => {
-    const scratch = mkdtempSync(join(tmpdir(), 'funk-gen-'));
-    try {
-      execFileSync(process.execPath, [join(ROOT, 'scripts/generate-types.mjs'), scratch], { stdio: 'pipe' });
-      const committed = join(ROOT, 'src/gen');
-      assert.deepEqual(filesBelow(committed, '.ts'), filesBelow(scratch, '.ts'));
-      for (const file of filesBelow(scratch, '.ts')) {
-        assert.equal(
-          readFileSync(join(committed, file), 'utf8'),
-          readFileSync(join(scratch, file), 'utf8'),
-          `${file}: run npm run gen`,
-        );
-      }
-    } finally {
-      rmSync(scratch, { recursive: true });
+    const scratch = tempDir('gen');
+    execFileSync(process.execPath, [join(ROOT, 'scripts/generate-types.mjs'), scratch], { stdio: 'pipe' });
+    const committed = join(ROOT, 'src/gen');
+    assert.deepEqual(filesBelow(committed, '.ts'), filesBelow(scratch, '.ts'));
+    for (const file of filesBelow(scratch, '.ts')) {
+      assert.equal(
+        readFileSync(join(committed, file), 'utf8'),
+        readFileSync(join(scratch, file), 'utf8'),
+        `${file}: run npm run gen`,
+      );
     }
   });
 });

@@ -2,12 +2,12 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, it } from 'node:test';
 import { peerOrSkip } from '../../peers/peer.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { sampleMetrics } from './sample-node.ts';
 
 interface GridPos {
@@ -152,19 +152,15 @@ describe('grafana: the dashboard', () => {
   it('promtool parses every expression', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-rules-'));
-    try {
-      const rules = dashboards
-        .flatMap(expressionsOf)
-        .map((expr, at) => ({ record: `dashboard:expression:${at}`, expr: filledIn(expr) }));
-      const file = join(folder, 'rules.yml');
-      // JSON is YAML.
-      writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }));
-      const checked = spawnSync(promtool, ['check', 'rules', file], { encoding: 'utf8', timeout: 20_000 });
-      assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    const folder = tempDir('rules');
+    const rules = dashboards
+      .flatMap(expressionsOf)
+      .map((expr, at) => ({ record: `dashboard:expression:${at}`, expr: filledIn(expr) }));
+    const file = join(folder, 'rules.yml');
+    // JSON is YAML.
+    writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }));
+    const checked = spawnSync(promtool, ['check', 'rules', file], { encoding: 'utf8', timeout: 20_000 });
+    assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
   });
 
   it('alerts fire in trouble, and are silent for a healthy cluster', (test) => {

@@ -2,9 +2,8 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
 import { promisify } from 'node:util';
@@ -20,6 +19,7 @@ import type { NodeView } from '../../../src/model/node-view.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { peerOrSkip } from '../../peers/peer.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { LineLogger, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 
@@ -209,7 +209,7 @@ describe('http: whom Prometheus should scrape', () => {
   });
 
   it('after a restart the others count as they were, until gossip tells of them', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-scraped-'));
+    const folder = tempDir('scraped');
     const path = join(folder, 'SCRAPED');
     const memory = { path, wall: () => 1_800_000_000_000 };
     const named = (list: ScrapeList): string[] => list.targets().map(({ labels }) => labels['node'] ?? '');
@@ -246,7 +246,7 @@ describe('http: whom Prometheus should scrape', () => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     const { server, base } = await serve(new FakeNodeHandle(view));
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-sd-'));
+    const folder = tempDir('sd');
     try {
       const file = join(folder, 'prometheus.yml');
       writeFileSync(

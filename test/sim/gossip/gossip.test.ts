@@ -1,12 +1,12 @@
 /** Gossip alone in virtual time: its promises in histories that seeds draw, and its figures against the formulae of the papers. */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { SwimEvent, SwimMember } from '../../../src/core/swim/messages.ts';
 import { budget } from '../../budget.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { GossipCheckers, isConverged, type Watched } from './checkers.ts';
 import { runCommandLine } from './main.ts';
 import { DETECTORS, form, measureAlarms, measureDeath, measureSlowness, measureSpread } from './measures.ts';
@@ -212,7 +212,7 @@ describe('simulated gossip: figures', () => {
 
   it('come as tables and plots from a command line', () => {
     const lines: string[] = [];
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-gossip-'));
+    const folder = tempDir('gossip');
     const words = '--nodes 6,8 --loss 0,0.1 --seeds 1 --spreads 2 --deaths 1 --seconds 5 --plots';
     runCommandLine([...words.split(' '), folder], (text) => lines.push(text));
     assert.match(lines.join('\n'), /\| 8 \| 10 % \| 2 \|/);

@@ -1,10 +1,10 @@
 /** The mutants of built files, each with a number and a name that says where it stands in the source. */
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Node } from 'typescript/unstable/ast';
 import { API } from 'typescript/unstable/sync';
+import { tempDir } from '../../support/temp-dir.ts';
 import { type Edit, editsOf } from './operators.ts';
 import { withSwitches } from './switches.ts';
 
@@ -68,7 +68,7 @@ export function filesOf(built: string, room: string): string[] {
 
 /** Nothing is resolved and no library read: only what is written in each file counts. */
 function readTrees(paths: readonly string[], use: (tree: Node, place: number) => void): void {
-  const folder = mkdtempSync(join(tmpdir(), 'funknode-mutants-'));
+  const folder = tempDir('mutants');
   const config = join(folder, 'tsconfig.json');
   const compilerOptions = {
     allowJs: true,

@@ -1,12 +1,12 @@
 /** The judge of the tests is on trial itself: which mutants it makes of a few lines, and that it notices when one is killed. */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { removePlanted } from '../../sim/planting.ts';
+import { tempDir } from '../../support/temp-dir.ts';
 import { readEquivalent } from './equivalent.ts';
 import { mutantsOf } from './mutant-list.ts';
 import { Trials, type Verdict } from './trials.ts';
@@ -50,18 +50,14 @@ describe('mutants', () => {
   after(removePlanted);
 
   it('of a few lines are these, and none of assertions, texts, settings and what a constructor sets', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-sample-'));
-    try {
-      writeFileSync(join(folder, 'sample.js'), SAMPLE);
-      const { mutants, switched } = mutantsOf(folder, ['sample.js']);
-      assert.match(switched.get('sample.js') ?? '', /\$m\(11\) \? \(Math\.max\(count, this\.#left\)\) : \(Math\.min/);
-      assert.deepEqual(
-        mutants.map(({ id, key }) => `${id.replace('sample.ts:', '')}: ${key.split(' | ')[2]}`),
-        EXPECTED,
-      );
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
+    const folder = tempDir('sample');
+    writeFileSync(join(folder, 'sample.js'), SAMPLE);
+    const { mutants, switched } = mutantsOf(folder, ['sample.js']);
+    assert.match(switched.get('sample.js') ?? '', /\$m\(11\) \? \(Math\.max\(count, this\.#left\)\) : \(Math\.min/);
+    assert.deepEqual(
+      mutants.map(({ id, key }) => `${id.replace('sample.ts:', '')}: ${key.split(' | ')[2]}`),
+      EXPECTED,
+    );
   });
 
   it('that are deadly are killed, by a test that has a name', async () => {

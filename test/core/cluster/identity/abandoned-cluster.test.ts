@@ -3,8 +3,7 @@
  * the cluster when the voter tells them, also after restarts.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { ClusterId, NodeId } from '../../../../src/model/ids.ts';
@@ -15,6 +14,7 @@ import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const CLUSTER = 'MMMMMMMMMMMMMMMMMMMMMA' as ClusterId;
 
@@ -92,37 +92,29 @@ describe('learners of an abandoned cluster', () => {
 
 describe('a data directory', () => {
   it('remembers the clusters that its earlier members abandoned, and none of its present member', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-'));
+    const folder = tempDir('data');
     const path = join(folder, 'data');
-    try {
-      const first = await openDataDirectory(path, { nodeId: 'a' as NodeId });
-      assert.deepEqual(first.abandonedClusters, []);
-      const told = { clusterId: CLUSTER, member: first.memberId };
-      const second = await first.startOver(undefined, told);
-      assert.deepEqual(second.abandonedClusters, [told]);
-      await second.release();
-      await setDirectoryAside(path);
-      const third = await openDataDirectory(path, { nodeId: 'a' as NodeId });
-      assert.deepEqual(third.abandonedClusters, [told], 'it stays when data is set aside by hand');
-      await third.release();
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    const first = await openDataDirectory(path, { nodeId: 'a' as NodeId });
+    assert.deepEqual(first.abandonedClusters, []);
+    const told = { clusterId: CLUSTER, member: first.memberId };
+    const second = await first.startOver(undefined, told);
+    assert.deepEqual(second.abandonedClusters, [told]);
+    await second.release();
+    await setDirectoryAside(path);
+    const third = await openDataDirectory(path, { nodeId: 'a' as NodeId });
+    assert.deepEqual(third.abandonedClusters, [told], 'it stays when data is set aside by hand');
+    await third.release();
   });
 
   it('forgets an abandoned cluster when a crash has undone the reset: its member is still there', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-'));
+    const folder = tempDir('data');
     const path = join(folder, 'data');
     // All data ids are equal here: the member that comes back is the one whose data was being reset.
     const options = { nodeId: 'a' as NodeId, randomBytes: (count: number) => new Uint8Array(count) };
-    try {
-      const first = await openDataDirectory(path, options);
-      const second = await first.startOver(undefined, { clusterId: CLUSTER, member: first.memberId });
-      assert.deepEqual(second.abandonedClusters, []);
-      await second.release();
-      assert.deepEqual(decodeAbandonedClusters(readFileSync(join(path, 'DISSOLVED'))), []);
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    const first = await openDataDirectory(path, options);
+    const second = await first.startOver(undefined, { clusterId: CLUSTER, member: first.memberId });
+    assert.deepEqual(second.abandonedClusters, []);
+    await second.release();
+    assert.deepEqual(decodeAbandonedClusters(readFileSync(join(path, 'DISSOLVED'))), []);
   });
 });

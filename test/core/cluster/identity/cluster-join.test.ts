@@ -1,7 +1,5 @@
 /** How a node joins and leaves a cluster, interrupted at each step. On the simulated network of test/sim. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../../../../src/core/cluster/messages.ts';
@@ -15,6 +13,7 @@ import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { followerOf } from '../../../sim/scenarios.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
+import { tempDir } from '../../../support/temp-dir.ts';
 
 const LOST = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
@@ -90,18 +89,14 @@ describe('a directory that names a cluster and holds no log', () => {
   });
 
   it('opens, for the log begins before its cluster is named', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'funknode-'));
-    try {
-      const first = await openDataDirectory(join(folder, 'data'), { nodeId: 'a' as NodeId });
-      await first.log.identify(LOST);
-      await first.release();
-      const again = await openDataDirectory(join(folder, 'data'), { nodeId: 'a' as NodeId });
-      assert.equal(again.log.clusterId, LOST);
-      assert.deepEqual(again.log.recovered.entries, []);
-      await again.release();
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    const folder = tempDir('data');
+    const first = await openDataDirectory(join(folder, 'data'), { nodeId: 'a' as NodeId });
+    await first.log.identify(LOST);
+    await first.release();
+    const again = await openDataDirectory(join(folder, 'data'), { nodeId: 'a' as NodeId });
+    assert.equal(again.log.clusterId, LOST);
+    assert.deepEqual(again.log.recovered.entries, []);
+    await again.release();
   });
 });
 
