@@ -6,7 +6,7 @@ import { PREFACE } from '../../../src/io/grpc/http2/protocol.ts';
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
 import { bindAny } from '../../../src/io/transport/bind.ts';
 import { TcpListener, type TcpListenerOptions } from '../../../src/io/transport/tcp-listener.ts';
-import { until } from '../../peers/peer.ts';
+import { until } from '../../support/until.ts';
 import { TestAuthority } from '../tls/test-authority.ts';
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 };
