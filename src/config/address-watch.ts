@@ -9,6 +9,7 @@
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { networkInterfaces } from 'node:os';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeConfig } from './node-config.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
 import {
@@ -118,7 +119,7 @@ export class AddressWatch implements AsyncDisposable {
       await this.#decide((this.#host.host ?? thisHost)(), isSettling);
       this.#failure = '';
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = errorMessage(error);
       if (text !== this.#failure)
         this.#host.tell(`this node cannot listen on its new address yet, and retries every second: ${text}`);
       this.#failure = text;

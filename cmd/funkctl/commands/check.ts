@@ -1,6 +1,7 @@
 /** `funkctl check`: whether all is well in a cluster, for monitoring. It asks every node. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterMember, connectManagement, type ManagementClient } from '../../../src/client.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   type ClusterReading,
   type Finding,
@@ -33,9 +34,7 @@ export async function checkCluster(thresholds: Thresholds, format: CheckFormat, 
     if (worstOf(first) === 'ok') return first;
     await sleep(SETTLING_MS);
     return await look(client);
-  }).catch((error: unknown): readonly Finding[] => [
-    { name: 'cluster', grade: 'unknown', text: error instanceof Error ? error.message : String(error) },
-  ]);
+  }).catch((error: unknown): readonly Finding[] => [{ name: 'cluster', grade: 'unknown', text: errorMessage(error) }]);
   const grade = worstOf(findings);
   if (format === 'json') printJson({ grade, findings });
   else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, findings)) printLine(line);

@@ -1,6 +1,7 @@
 /** The error for an address on which a server cannot listen. */
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
 
 /** Some servers have a code of their own, which is part of the released API. */
@@ -23,7 +24,7 @@ export class EndpointUnusableError extends FunkError {
   /** `name` is the option that sets the address. */
   constructor(name: string, endpoint: Endpoint, cause: unknown, code: BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE') {
     const original = cause instanceof EndpointUnusableError ? cause.cause : cause;
-    const message = original instanceof Error ? original.message : String(original);
+    const message = errorMessage(original);
     const reason = (original as NodeJS.ErrnoException).code ?? message;
     // The Serf RPC port has no default: without its option, the server is disabled.
     const advice = code === 'FUNK_SERF_RPC_BIND' ? 'choose another' : 'choose another, or omit it to use any free port';

@@ -4,6 +4,7 @@ import { errorOfRefusal } from '../../api/access/access-errors.ts';
 import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import { refusalOfMethod } from './method-rights.ts';
 import { type HandlerContext, identifyCaller, reportUnforeseen, runUnary, type UnaryCall } from './rpc.ts';
 import type { Handlers } from './services.ts';
@@ -55,7 +56,7 @@ export class LocalMethods {
       // Through bytes and back: so absent fields get their defaults, and strange ones an error.
       request = definition.requestDeserialize(definition.requestSerialize(fields));
     } catch (error) {
-      return refused(status.INVALID_ARGUMENT, error instanceof Error ? error.message : String(error));
+      return refused(status.INVALID_ARGUMENT, errorMessage(error));
     }
     const aborter = new AbortController();
     const call = { request, caller, hops: 0, deadline: Number.POSITIVE_INFINITY, signal: aborter.signal };

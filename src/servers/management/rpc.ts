@@ -21,6 +21,7 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import { provenBy } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { CallCounts } from './call-counts.ts';
 import { noteCommand } from './command-notes.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
@@ -133,7 +134,7 @@ export async function runUnary<Request, Response>(
   } catch (error) {
     context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
     reportUnforeseen(context, method, error);
-    noteCommand(context, method, call, error instanceof Error ? error.message : String(error));
+    noteCommand(context, method, call, errorMessage(error));
     return { failure: statusResponse(error) };
   } finally {
     clearTimeout(timeout);

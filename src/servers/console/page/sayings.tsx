@@ -1,5 +1,6 @@
 /** What a member says of itself, beside what others say of it. Each is asked by the node of the page. */
 import type { JSX } from 'preact';
+import { errorMessage } from '../../../model/text/error-text.ts';
 import type { Picture } from '../view/picture.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
@@ -99,7 +100,7 @@ async function askWitness(name: string, about: string): Promise<Witness> {
     const [found] = members;
     return { name, state: found?.serfState, heardMsAgo: found?.heardMsAgo ?? -1, seconds: await trip };
   } catch (error) {
-    const problem = error instanceof Error ? error.message : String(error);
+    const problem = errorMessage(error);
     return { name, state: undefined, heardMsAgo: -1, seconds: await trip, problem };
   }
 }

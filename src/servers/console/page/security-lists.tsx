@@ -1,6 +1,7 @@
 /** For admins: who may do what, and when the certificates of the voters end. */
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
+import { errorMessage } from '../../../model/text/error-text.ts';
 import type { Picture } from '../view/picture.ts';
 import { formatExpiry } from '../view/times.ts';
 import { type Asked, useAsked } from './asked.ts';
@@ -104,7 +105,7 @@ async function certificateOf(name: string): Promise<Certificate> {
     const { status } = await ask<StatusAnswer>('funk.v1.Node/GetStatus', {}, name);
     return { name, endsInMs: status.certificateEndsInMs, isOverdue: status.certificateIsOverdue };
   } catch (error) {
-    return { name, endsInMs: 0, isOverdue: false, problem: error instanceof Error ? error.message : String(error) };
+    return { name, endsInMs: 0, isOverdue: false, problem: errorMessage(error) };
   }
 }
 

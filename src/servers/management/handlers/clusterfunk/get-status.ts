@@ -2,6 +2,7 @@
 import type { GetStatusRequest__Output } from '../../../../gen/managepb/GetStatusRequest.ts';
 import type { GetStatusResponse, GetStatusResponse__Output } from '../../../../gen/managepb/GetStatusResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
+import { errorMessage } from '../../../../model/text/error-text.ts';
 import { aliveCount, raftStates } from '../../clusterfunk-messages.ts';
 import { NotOperationalError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
@@ -59,7 +60,7 @@ async function counts(
   } catch (error) {
     // The leader does not answer: this node's own counts are better than an error.
     if (!isForeseen(error) || call.signal.aborted) throw error;
-    context.logger?.log('debug', 'leaderSilent', { error: (error as Error).message });
+    context.logger?.log('debug', 'leaderSilent', { error: errorMessage(error) });
     return local;
   }
 }
