@@ -29,8 +29,12 @@ async function started(name: string): Promise<FunkNode> {
   const endpoints = { serfEndpoint: free, raftEndpoint: free, livenessEndpoint: free, managementEndpoint: free };
   const own = { nodeId: name, clusterName: name, dataDir: join(scratch, name), interface: '127.0.0.1' };
   const node = new FunkNode({
-    ...{ ...own, ...endpoints, httpEndpoint: free, clientEndpoint: free },
-    ...{ bootstrap: true, thread: 'caller' },
+    ...own,
+    ...endpoints,
+    httpEndpoint: free,
+    clientEndpoint: free,
+    bootstrap: true,
+    thread: 'caller',
   });
   await node.start();
   await node.ready();

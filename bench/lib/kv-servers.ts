@@ -66,7 +66,10 @@ export async function startEtcd(): Promise<KvServer> {
   const etcd = new Etcd();
   const address = (at: number): string => etcd.address(at);
   return {
-    ...{ name: 'etcd', programs: etcd.programs, leader: await etcd.leader() },
-    ...{ address, managementAddress: address },
+    name: 'etcd',
+    programs: etcd.programs,
+    leader: await etcd.leader(),
+    address,
+    managementAddress: address,
   };
 }

@@ -25,9 +25,20 @@ const status = {
 
 function member(name: string, serfState = 'alive'): ClusterMember {
   return {
-    ...{ name, serfState, raftState: 'Voter', role: 'Follower', kind: 'voter', memberId: '' },
-    ...{ address: `${name}:7946`, managementAddress: `${name}:7949`, ageMs: 0, heardMsAgo: 0 },
-    ...{ tags: { zone: 'a' }, tagsIncomplete: false, isRemoved: false, isDrained: false },
+    name,
+    serfState,
+    raftState: 'Voter',
+    role: 'Follower',
+    kind: 'voter',
+    memberId: '',
+    address: `${name}:7946`,
+    managementAddress: `${name}:7949`,
+    ageMs: 0,
+    heardMsAgo: 0,
+    tags: { zone: 'a' },
+    tagsIncomplete: false,
+    isRemoved: false,
+    isDrained: false,
   };
 }
 

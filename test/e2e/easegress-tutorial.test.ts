@@ -45,7 +45,11 @@ test('the cluster of the Easegress tutorial forms from two of three primaries; t
   const cluster = hosts.map((host, at) => `machine-${at + 1}=http://${host}:${peer}`).join();
   const environment = {
     ...process.env,
-    ...{ HOST1: hosts[0], API: String(api), PEER: String(peer), CLIENT: String(client), CLUSTER: cluster },
+    HOST1: hosts[0],
+    API: String(api),
+    PEER: String(peer),
+    CLIENT: String(client),
+    CLUSTER: cluster,
     XDG_STATE_HOME: folder,
     XDG_CONFIG_HOME: folder,
   };

@@ -9,7 +9,9 @@ import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node
 async function startWith(scratch: Scratch, failure: string): Promise<NodeProcess> {
   const preload = new URL('./programs/planted-failure.js', import.meta.url).href;
   const node = scratch.start({
-    ...{ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'] },
+    id: 'n1',
+    cluster: freshClusterName(),
+    args: ['--bootstrap'],
     wrap: ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'],
     env: { NODE_OPTIONS: `--import=${preload}`, PLANTED_FAILURE: failure },
   });
@@ -36,7 +38,8 @@ describe('the exit code of a node', () => {
       await using scratch = new Scratch();
       const port = await freePort();
       const node = scratch.start({
-        ...{ id: 'n1', cluster: freshClusterName() },
+        id: 'n1',
+        cluster: freshClusterName(),
         args: ['--bootstrap', `--log-format=${format}`, `--http-endpoint=127.0.0.1:${port}`],
         wrap: ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'],
       });

@@ -18,7 +18,10 @@ it('an identity is its URI and back, whatever the name of a user', () => {
     const uri = `spiffe://${domain}/node/non-voter/n1${since === undefined ? '' : `/${since}`}`;
     const node = parseIdentityUri(uri);
     assert.deepEqual(node, {
-      ...{ kind: 'node', domain, role: 'non-voter', nodeId: 'n1' },
+      kind: 'node',
+      domain,
+      role: 'non-voter',
+      nodeId: 'n1',
       ...(since !== undefined && { since }),
     });
     assert.equal(node && identityUri(node), uri);

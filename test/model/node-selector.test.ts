@@ -30,7 +30,8 @@ it('shards and standbys are where the tags of the nodes allow', () => {
   const racks = { a: 'x', b: 'x', c: 'y', d: 'y' } as const;
   const names = Object.keys(racks) as (keyof typeof racks)[];
   const rule = (from: number, to: number, text: string): { from: number; to: number; node: NodeId } => ({
-    ...{ from, to },
+    from,
+    to,
     node: selectorId(text) as NodeId,
   });
   const plan = planShards({

@@ -48,7 +48,11 @@ export class WatchClients {
     this.#simulation = simulation;
     this.#chance = new Chance(simulation.options.seed, 'watches');
     this.#clients = RANGES.map((range) => ({
-      ...{ range, stretches: [], at: undefined, watch: undefined, isPaused: false },
+      range,
+      stretches: [],
+      at: undefined,
+      watch: undefined,
+      isPaused: false,
     }));
   }
 

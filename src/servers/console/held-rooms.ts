@@ -49,7 +49,10 @@ async function tellRoom(
   const { kvs } = await readKeys(store, { ...rangeOf(utf8(prefix)), ...query, keysOnly: false, countOnly: false });
   const values = new Map(kvs.map(({ key, value }) => [textOf(key), textOf(value).slice(0, TEXT_MAX)]));
   const tell = ({ key, createRevision: token, standing, lease }: Place): ToldPlace => ({
-    ...{ key, token, standing, by: values.get(key) ?? '' },
+    key,
+    token,
+    standing,
+    by: values.get(key) ?? '',
     leftSeconds: leases.get(lease)?.leftSeconds,
     ttlSeconds: leases.get(lease)?.ttlSeconds,
   });

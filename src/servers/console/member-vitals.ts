@@ -81,7 +81,8 @@ export class MemberVitals {
     this.#budget -= STATUS_COST;
     const { version, loopDelayMs, holdsLease, certificateEndsInMs } = (await askStatus(member.name)) ?? {};
     return vitalsIn({
-      ...{ version, loopDelayMs },
+      version,
+      loopDelayMs,
       ...(member.tags.get(TAG_ROLE) !== 'non-member' && { holdsLease }),
       ...(certificateEndsInMs !== 0 && { certificateLeftMs: certificateEndsInMs }),
     });

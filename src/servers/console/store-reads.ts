@@ -42,7 +42,8 @@ export async function tellKeys(store: StoreAccess, prefix: string, limit: number
   const range = { ...rangeOf(utf8(prefix)), limit, keysOnly: true, countOnly: false };
   const { kvs, count, revision } = await readKeys(store, range);
   return {
-    ...{ count, revision },
+    count,
+    revision,
     pairs: kvs.map(({ key, lease = NO_LEASE, ...kv }) => ({
       key: nameOf(key),
       createRevision: kv.createRevision,

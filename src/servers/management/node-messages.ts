@@ -51,7 +51,8 @@ export function statusMessage(view: NodeView, now: number): Status {
     room: view.room,
     restartPermit: view.restartPermit === undefined ? null : permitMessage(view.restartPermit),
     pauses: (view.pauses ?? []).map(({ holder, reason, endsAt }) => ({
-      ...{ holder, reason },
+      holder,
+      reason,
       endsInMs: Math.max(0, Math.round(endsAt - now)),
     })),
     ailment: view.ailment ?? '',

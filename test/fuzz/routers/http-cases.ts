@@ -158,7 +158,10 @@ async function abort(values: AwkwardValues, socket: Socket, { head, body }: Http
 function comparable(response: RawResponse, isOld: boolean): object {
   const { status, phrase, trailers, interim, body, isComplete } = response;
   return {
-    ...{ status, phrase, trailers, isComplete },
+    status,
+    phrase,
+    trailers,
+    isComplete,
     headers: endToEndLines(response.headers).filter((line) => !/^funknode-(?:owner|epoch):/.test(line)),
     // Node.js sends them even to HTTP/1.0, which a proxy must not do.
     interim: isOld ? [] : interim,

@@ -130,7 +130,10 @@ function startNode(scratch: Scratch, number: number, args: readonly string[]): T
   const services = ['--zeroconf', '--serf-discover', CLUSTER_NAME, '--shards', '64', '--log-level', 'debug'];
   const rpc = ['--serf-rpc-addr', `${host}:${PORTS.serfRpc}`, '--serf-rpc-auth', RPC_KEY];
   const node = scratch.start({
-    ...{ id, cluster: CLUSTER_NAME, interface: host, env: { XDG_CONFIG_HOME: join(scratch.folder, 'config') } },
+    id,
+    cluster: CLUSTER_NAME,
+    interface: host,
+    env: { XDG_CONFIG_HOME: join(scratch.folder, 'config') },
     args: [...args, ...services, ...rpc, '--event-handler', 'cat'],
   });
   return { id, host, process: node };

@@ -35,7 +35,10 @@ export class FakeEtcdMember implements AsyncDisposable {
   static async start(clusterId: number): Promise<FakeEtcdMember> {
     const member = new FakeEtcdMember(clusterId);
     const loaded = loadSync('etcd/rpc.proto', {
-      ...{ longs: Number, enums: String, defaults: true, oneofs: true },
+      longs: Number,
+      enums: String,
+      defaults: true,
+      oneofs: true,
       includeDirs: [`${ROOT}/proto`],
     });
     member.#server.addService(loaded['etcdserverpb.KV'] as ServiceDefinition, {

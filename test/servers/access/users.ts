@@ -26,7 +26,10 @@ export class Users {
   /** As one node of the cluster has it. */
   node(options: Partial<UserAccessOptions> = {}): UserAccess {
     return new UserAccess({
-      ...{ store: this.store, followsStore: true, isSecured: false, wall: () => this.now },
+      store: this.store,
+      followsStore: true,
+      isSecured: false,
+      wall: () => this.now,
       ...options,
     });
   }

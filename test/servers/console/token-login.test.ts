@@ -53,7 +53,12 @@ async function serve(t: TestContext, users: Users, options: Partial<UserAccessOp
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
   const calls: LocalCall[] = [];
   const console = new Console({
-    ...{ handle, access, wall, reportFailure: failTest, files: new PageFiles(), version: '1.2.3' },
+    handle,
+    access,
+    wall,
+    reportFailure: failTest,
+    files: new PageFiles(),
+    version: '1.2.3',
     storeFor: () => new FakeAuthStore(),
     reach: () => Promise.resolve(true),
     ask: (call) => {
@@ -73,7 +78,9 @@ async function serve(t: TestContext, users: Users, options: Partial<UserAccessOp
   t.after(() => server.close());
   const url = `http://127.0.0.1:${server.local.port}`;
   return {
-    ...{ access, handle, calls },
+    access,
+    handle,
+    calls,
     get: (path, login = `:${TOKEN}`, headers = {}) =>
       fetch(url + path, { headers: { accept: 'text/html', authorization: `Basic ${btoa(login)}`, ...headers } }),
     call: (method, login = `:${TOKEN}`) =>

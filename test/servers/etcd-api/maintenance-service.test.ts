@@ -97,8 +97,15 @@ test('a snapshot has the size and the checksum that etcdctl wants, and is a back
       configurationIndex: 1 as LogIndex,
     },
     image: new Uint8Array(size).fill(7),
-    ...{ term: 2 as Term, ledBy: '', uncertain: 0, clusterName: 'demo', createdMs: 5, shardCount: 10 },
-    ...{ mapVersion: 0 as LogIndex, takenBy: 'n1' as NodeId, takenAt: 9 },
+    term: 2 as Term,
+    ledBy: '',
+    uncertain: 0,
+    clusterName: 'demo',
+    createdMs: 5,
+    shardCount: 10,
+    mapVersion: 0 as LogIndex,
+    takenBy: 'n1' as NodeId,
+    takenAt: 9,
   });
   for (const size of [0, 1, 300, 65_536, 2_500_000]) {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), { copy: () => backup(size) });

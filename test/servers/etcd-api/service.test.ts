@@ -40,6 +40,7 @@ test('a request is answered with a message, or with an error that names its caus
   assert.deepEqual(await unknown.status, { code: 5, message: 'etcdserver: member not found' });
   const broken = await ask(Uint8Array.of(8));
   assert.deepEqual(await broken.status, {
-    ...{ code: 13, message: 'grpc: error unmarshalling request: proto: unexpected EOF' },
+    code: 13,
+    message: 'grpc: error unmarshalling request: proto: unexpected EOF',
   });
 });

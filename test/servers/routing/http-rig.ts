@@ -59,7 +59,11 @@ export async function httpPair(
     });
     const dial = (): Socket => connect({ port, host: '127.0.0.1', allowHalfOpen: true });
     return {
-      ...{ router, routing, server, port, errors },
+      router,
+      routing,
+      server,
+      port,
+      errors,
       url: `http://127.0.0.1:${port}`,
       connect: dial,
       raw: (line, headers = [], body = '') =>

@@ -78,7 +78,10 @@ export function Timeline(): JSX.Element {
 /** What the page has seen itself, for a node that keeps no history. */
 function seenIn(past: readonly Past[]): readonly ToldEvent[] {
   return newestHappenings(past).map(({ at, kind, text, isBad: isWorse }) => ({
-    ...{ atMs: at, kind, text, by: '' },
+    atMs: at,
+    kind,
+    text,
+    by: '',
     what: isWorse ? 'failed' : '',
   }));
 }

@@ -18,12 +18,21 @@ const out = new MessageWriter();
 const LEASE = '-9223372036854775808';
 
 const kv = (key: string, modRevision: number, more: Partial<KeyValue> = {}): KeyValue => ({
-  ...{ key: utf8(key), value: utf8('v'.repeat(300)), createRevision: 1, modRevision, version: 2 },
+  key: utf8(key),
+  value: utf8('v'.repeat(300)),
+  createRevision: 1,
+  modRevision,
+  version: 2,
   ...more,
 });
 /** The same as a message. */
 const told = ({ key, value, createRevision, modRevision, version, lease = '0' }: KeyValue): object => ({
-  ...{ key, createRevision, modRevision, version, value, lease },
+  key,
+  createRevision,
+  modRevision,
+  version,
+  value,
+  lease,
 });
 
 test('puts, ranges and deletions', () => {
@@ -95,7 +104,10 @@ test('replies', () => {
   const leased = kv('a', 5, { lease: LEASE });
   const range = writeKvReply(out, header, 9, { kind: 'range', kvs: [leased, kv('b', 6)], more: true, count: 7 });
   assert.deepEqual(decodeMessage('etcdserverpb.RangeResponse', range), {
-    ...{ header: header.at(9), kvs: [told(leased), told(kv('b', 6))], more: true, count: 7 },
+    header: header.at(9),
+    kvs: [told(leased), told(kv('b', 6))],
+    more: true,
+    count: 7,
   });
   const put = writeKvReply(out, header, 2 ** 40, { kind: 'put', prev: leased });
   assert.deepEqual(decodeMessage('etcdserverpb.PutResponse', put), {
@@ -104,7 +116,9 @@ test('replies', () => {
   });
   const removed = writeKvReply(out, header, 9, { kind: 'delete', deleted: 1, prevs: [leased] });
   assert.deepEqual(decodeMessage('etcdserverpb.DeleteRangeResponse', removed), {
-    ...{ header: header.at(9), deleted: 1, prevKvs: [told(leased)] },
+    header: header.at(9),
+    deleted: 1,
+    prevKvs: [told(leased)],
   });
 });
 

@@ -43,7 +43,9 @@ before(async () => {
     }),
   );
   const page = async (): Promise<{ status: number; contentType: string; body: string }> => ({
-    ...{ status: 200, contentType: 'text/plain', body: 'well\n' },
+    status: 200,
+    contentType: 'text/plain',
+    body: 'well\n',
   });
   server = createGateway({ methods, pages: new Map([['/health', page]]), reportFailure: failTest });
   server.listen(0, '127.0.0.1');
