@@ -1,5 +1,6 @@
 /** Calls to the endpoints of a store with etcd's API: the next one when one is silent, again when all are, with a name and password if need be. */
 import type * as grpc from '@grpc/grpc-js';
+import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { shownNode } from '../io/tls/shown-authority.ts';
@@ -84,11 +85,12 @@ export class EtcdCalls {
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     const tally: Tally = { doubtful: 0 };
-    for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let retries = 0; ; retries++) {
+      const pauseMs = backoffMs(retries, PAUSE_MS, PAUSE_MS_MAX);
       const { address } = await this.#open();
       const answer = (await this.#introduce(address, until)) ?? (await this.#once({ path, request, until }, tally));
       if (answer.kind === 'answer')
-        return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: pauseMs > PAUSE_MS };
+        return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: retries > 0 };
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
       else if (answer.isRefused && isWrite && tally.doubtful > 0)
         throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);

@@ -1,4 +1,5 @@
 /** One watch on one connection. When that is lost, or another endpoint is in use, it waits for the store and ends with `reconnected`. */
+import { backoffMs } from '../base/backoff.ts';
 import type { EtcdMember } from '../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../model/store-request.ts';
@@ -21,7 +22,7 @@ export class EtcdWatch {
   readonly #parts: WatchParts;
   #cancel: (() => void) | undefined;
   #again: NodeJS.Timeout | undefined;
-  #pauseMs = AGAIN_MS;
+  #retries = 0;
   #wasInterrupted = false;
   #isOver = false;
 
@@ -80,8 +81,7 @@ export class EtcdWatch {
   #openLater(): void {
     if (this.#isOver) return;
     this.#wasInterrupted = true;
-    this.#again = setTimeout(() => void this.#open(), this.#pauseMs);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, AGAIN_MS_MAX);
+    this.#again = setTimeout(() => void this.#open(), backoffMs(this.#retries++, AGAIN_MS, AGAIN_MS_MAX));
   }
 
   #end(outcome: StoreWatchOutcome): void {
