@@ -1,6 +1,6 @@
 /** Reads who has which lock, election or job, with the time that is left, for one page of the console. */
 import { utf8 } from '../../base/bytes.ts';
-import { rangeOf } from './view/keys.ts';
+import { prefixRange } from '../../model/prefix-range.ts';
 import { type Place, type Room, roomsIn, type RoomsMessage, type ToldPlace, type ToldRoom } from './view/places.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
@@ -16,7 +16,7 @@ const TEXT_MAX = 200;
 /** Rejects with an error whose message is for people. */
 export async function readRooms(store: StoreAccess, canReadLeases: boolean): Promise<RoomsMessage> {
   const { kvs, count } = await readKeys(store, {
-    ...rangeOf(utf8('')),
+    ...prefixRange(utf8('')),
     limit: KEYS_MAX,
     keysOnly: true,
     countOnly: false,
@@ -46,7 +46,7 @@ async function tellRoom(
   leases: ReadonlyMap<LeaseId, LeaseTime | undefined>,
 ): Promise<ToldRoom> {
   const query = { limit: PLACES_MAX + 1, target: 'createRevision', order: 'ascend' } as const;
-  const { kvs } = await readKeys(store, { ...rangeOf(utf8(prefix)), ...query, keysOnly: false, countOnly: false });
+  const { kvs } = await readKeys(store, { ...prefixRange(utf8(prefix)), ...query, keysOnly: false, countOnly: false });
   const values = new Map(kvs.map(({ key, value }) => [textOf(key), textOf(value).slice(0, TEXT_MAX)]));
   const tell = ({ key, createRevision: token, standing, lease }: Place): ToldPlace => ({
     key,

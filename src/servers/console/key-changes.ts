@@ -1,7 +1,7 @@
 /** Tells the page when keys have changed, so that it need not ask again and again. */
 import { utf8 } from '../../base/bytes.ts';
-import { rangeOf } from './view/keys.ts';
 import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
+import { prefixRange } from '../../model/prefix-range.ts';
 
 /** The page asks again then: proxies end requests that take a minute. */
 const WAIT_MS = 25_000;
@@ -16,7 +16,7 @@ export interface KeysWatched {
 export function keysChanged(store: StoreAccess, { prefix, after }: KeysWatched, signal: AbortSignal): Promise<boolean> {
   const ended = AbortSignal.any([signal, AbortSignal.timeout(WAIT_MS)]);
   return new Promise((resolve) => {
-    const watched = { ...rangeOf(utf8(prefix)), startRevision: after + 1, prevKv: false };
+    const watched = { ...prefixRange(utf8(prefix)), startRevision: after + 1, prevKv: false };
     const end = (hasChanged: boolean): void => {
       watch.close();
       ended.removeEventListener('abort', onEnd);

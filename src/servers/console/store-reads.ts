@@ -1,6 +1,7 @@
 /** Reads the store for the page. */
 import { utf8 } from '../../base/bytes.ts';
-import { type KeysMessage, rangeOf } from './view/keys.ts';
+import { prefixRange } from '../../model/prefix-range.ts';
+import type { KeysMessage } from './view/keys.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { type KeyValue, NO_LEASE, type Revision, type StoreQuery } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
@@ -39,7 +40,7 @@ export async function readKeys(store: StoreAccess, query: StoreQuery): Promise<R
 }
 
 export async function tellKeys(store: StoreAccess, prefix: string, limit: number): Promise<KeysMessage> {
-  const range = { ...rangeOf(utf8(prefix)), limit, keysOnly: true, countOnly: false };
+  const range = { ...prefixRange(utf8(prefix)), limit, keysOnly: true, countOnly: false };
   const { kvs, count, revision } = await readKeys(store, range);
   return {
     count,

@@ -35,5 +35,3 @@ export function levelOf(pairs: readonly KeyPair[], prefix: string): KeyLevel {
   }
   return { folders: [...counts].map(([folder, count]) => ({ prefix: folder, count })), keys };
 }
-
-export { prefixRange as rangeOf } from '../../../model/prefix-range.ts';

@@ -1,7 +1,8 @@
 /** Keys of the store as the page shows them. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type KeyPair, levelOf, rangeOf } from '../../../../src/servers/console/view/keys.ts';
+import { prefixRange } from '../../../../src/model/prefix-range.ts';
+import { type KeyPair, levelOf } from '../../../../src/servers/console/view/keys.ts';
 
 function pairs(...keys: readonly string[]): KeyPair[] {
   return keys.map((key, at) => ({ key, createRevision: at + 2, modRevision: at + 2, version: 1, lease: '0' }));
@@ -23,10 +24,10 @@ describe('the keys of the store', () => {
   });
 
   it('are read from their prefix up to the next one', () => {
-    const bytes = (text: string): number[] => [...rangeOf(new TextEncoder().encode(text)).rangeEnd];
+    const bytes = (text: string): number[] => [...prefixRange(new TextEncoder().encode(text)).rangeEnd];
     assert.deepEqual(bytes('shop/'), [...new TextEncoder().encode('shop0')]);
-    assert.deepEqual(rangeOf(Uint8Array.of()), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
-    assert.deepEqual(rangeOf(Uint8Array.of(7, 255)).rangeEnd, Uint8Array.of(8));
-    assert.deepEqual(rangeOf(Uint8Array.of(255)).rangeEnd, Uint8Array.of(0));
+    assert.deepEqual(prefixRange(Uint8Array.of()), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
+    assert.deepEqual(prefixRange(Uint8Array.of(7, 255)).rangeEnd, Uint8Array.of(8));
+    assert.deepEqual(prefixRange(Uint8Array.of(255)).rangeEnd, Uint8Array.of(0));
   });
 });
