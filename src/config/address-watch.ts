@@ -9,6 +9,7 @@
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { networkInterfaces } from 'node:os';
+import { isZoned } from '../model/endpoint.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeConfig } from './node-config.ts';
 import { isHostIn } from '../wire/memberlist/network.ts';
@@ -19,7 +20,6 @@ import {
   type Host,
   type HostInterface,
   isOnMachine,
-  isZoned,
   thisHost,
 } from './host-interface.ts';
 

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { isZoned } from '../model/endpoint.ts';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
 import { stateDirectory } from '../io/platform/user.ts';
@@ -145,10 +146,6 @@ function defaultRouteInterfaces6(routes: string): string[] {
     .map(({ name }) => name);
 }
 
-export function isLoopback(address: string): boolean {
-  return address === 'localhost' || /^127\./.test(address) || address === '::1';
-}
-
 interface Address {
   readonly name: string;
   readonly entry: NetworkInterfaceInfo;
@@ -178,11 +175,6 @@ function namedInterface(option: string, host: Host): HostInterface | string {
 function orderOf({ entry }: Address): number {
   if (isZoned(entry.address)) return 2;
   return isIPv6Address(entry.address) ? 1 : 0;
-}
-
-/** Link-local IPv6 (fe80::/10), valid only together with a zone, the name of an interface. */
-export function isZoned(address: string): boolean {
-  return /^fe[89ab][0-9a-f]:/i.test(address);
 }
 
 /** `eth0:1` is an alias of `eth0`. */

@@ -1,5 +1,5 @@
 /** What is printed for the next node of a secured cluster. */
-import { isLocalHost, parseEndpoint } from '../model/endpoint.ts';
+import { isLoopback, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
 import { shellWord } from '../model/text/printed-text.ts';
 import { DEFAULT_CLUSTER_NAME } from './options/cluster.ts';
@@ -16,7 +16,7 @@ export function joinOptions(gossip: string | undefined, token: string, clusterNa
   const host = parseEndpoint(gossip ?? '', GOSSIP_PORT)?.host ?? '';
   const name = clusterName === DEFAULT_CLUSTER_NAME ? '' : ` --cluster-name ${shellWord(clusterName)}`;
   const text = `--join ${shellWord(gossip ?? 'HOST')} --token ${shellWord(token)}${name}`;
-  if (!isLocalHost(host)) return { text, onlyHere: undefined };
+  if (!isLoopback(host)) return { text, onlyHere: undefined };
   return {
     text: `${text} --interface ${shellWord(host)}`,
     onlyHere: `Only nodes on this machine can join, because this node listens on ${host}. To allow others, restart it with --interface set to an address that they can reach.`,

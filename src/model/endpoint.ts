@@ -59,8 +59,19 @@ export function grpcTarget(endpoint: Endpoint): string {
 }
 
 /** Only programs on the same machine reach it. */
-export function isLocalHost(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.');
+export function isLoopback(host: string): boolean {
+  // A host name such as 127.example.com can resolve to any address.
+  return host === 'localhost' || host === '::1' || /^127(?:\.\d+){1,3}$/.test(host);
+}
+
+/** Link-local IPv6 (fe80::/10), valid only together with a zone, the name of an interface. */
+export function isZoned(address: string): boolean {
+  return /^fe[89ab][0-9a-f]:/i.test(address);
+}
+
+/** Whether an address that another machine announces can be dialed as it is. */
+export function isRoutable(address: string): boolean {
+  return !isLoopback(address) && !isZoned(address);
 }
 
 export function sameEndpoint(a: Endpoint, b: Endpoint): boolean {

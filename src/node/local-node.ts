@@ -9,7 +9,7 @@ import { createManagementServer, type ManagementServer } from '../servers/manage
 import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
-import type { Endpoint } from '../model/endpoint.ts';
+import { type Endpoint, isLoopback } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { NodeEvent } from '../model/node-event.ts';
@@ -18,7 +18,7 @@ import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
 import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
 import { standingOn } from '../config/options/endpoints.ts';
-import { type HostInterface, isLoopback } from '../config/host-interface.ts';
+import type { HostInterface } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
 import { createCore } from './create-core.ts';
 import { createNodeDiscovery } from './node-discovery.ts';

@@ -5,7 +5,7 @@
  * leader, the stand-ins stop gracefully one at a time, and the leader moves their votes or shrinks the cluster (raft.md 9.6, 9.7). A process that wants a
  * borrowed directory gets it immediately (`borrowed-directory.ts`).
  */
-import { isLoopback, isOnMachine } from '../config/host-interface.ts';
+import { isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { mayRunStandIns, standInConfig } from '../config/stand-in-config.ts';
 import { RAFT_PROFILES } from '../core/raft/config.ts';
@@ -15,6 +15,7 @@ import { peekDirectory } from '../io/storage/data-directory.ts';
 import type { SlotChoice } from '../io/storage/data-slots.ts';
 import type { DirectoryLock } from '../io/storage/directory-lock.ts';
 import { borrowSlots, listSiblingSlots, returnSlot, type SiblingSlot } from '../io/storage/sibling-slots.ts';
+import { isLoopback } from '../model/endpoint.ts';
 import { type ClusterId, type MemberId, nodeIdOf } from '../model/ids.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Logger } from '../model/ports/logger.ts';

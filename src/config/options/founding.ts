@@ -1,7 +1,6 @@
 /** The options with which a node finds or creates its cluster. Those that list the founders follow etcd and Easegress. */
-import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { isLoopback } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
 import { choice, joinAddresses, namedUrls, whole } from '../option-values.ts';

@@ -1,9 +1,10 @@
 /** Options by which a cluster is secured: with an authority of its own and tokens, or with certificates of the user's. Keys for gossip of the user's, too. */
+import { isLoopback } from '../../model/endpoint.ts';
 import { addressOfHost } from '../../wire/memberlist/address.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
 import { type IpNetwork, isHostIn } from '../../wire/memberlist/network.ts';
 import { readGossipKeys } from '../gossip-keys.ts';
-import { isLoopback, NOWHERE } from '../host-interface.ts';
+import { NOWHERE } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';

@@ -1,7 +1,6 @@
 /** The options for the features of a Serf agent: its RPC, its discovery, its snapshot and its event handlers. */
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, isLoopback } from '../../model/endpoint.ts';
 import type { HandlerSpec } from '../../model/handler-spec.ts';
-import { isLoopback } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { bindEndpoint, handlerSpecs, matching } from '../option-values.ts';

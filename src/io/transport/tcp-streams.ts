@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { plainBytes } from '../../base/bytes.ts';
-import type { Endpoint } from '../../model/endpoint.ts';
+import { type Endpoint, isLoopback } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
 import { atFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
@@ -207,10 +207,6 @@ export class TcpStreams implements AsyncDisposable {
     this.#events.closed(stream, failure);
     socket.end();
   }
-}
-
-function isLoopback(host: string): boolean {
-  return host.startsWith('127.') || host === '::1';
 }
 
 /** Whether this is an address of this machine. */

@@ -5,6 +5,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
+import { isLoopback } from '../../model/endpoint.ts';
 
 /** Ends of names that no public registry gives away (RFC 6761, 6762, 8375, 9476; ICANN's `internal`), and those of Kubernetes. */
 const PRIVATE_ENDS =
@@ -29,13 +30,12 @@ export function isForeignScript({ origin, host, 'sec-fetch-site': site }: Incomi
 
 /** Added by proxies: who asks them may be anywhere. */
 const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
-const LOOPBACK = /^(?:127(?:\.\d+){3}|::1|localhost)$/;
 
 /** Whether the browser runs on this machine, or comes through a tunnel to it, and asks the node itself. */
 export function isLoopbackAsker({ socket, headers }: Pick<IncomingMessage, 'socket' | 'headers'>): boolean {
   const { host = '', origin } = headers;
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/i, '');
-  if (!LOOPBACK.test(address) || !LOOPBACK.test(hostName(host))) return false;
+  if (!isLoopback(address) || !isLoopback(hostName(host))) return false;
   if (PROXY_HEADERS.some((name) => headers[name] !== undefined)) return false;
   // A proxy on this machine may ask under the name of the node.
   return origin === undefined || hostOf(origin) === host;

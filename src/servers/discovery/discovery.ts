@@ -9,7 +9,7 @@
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
 import type { Random } from '../../base/random.ts';
-import type { Endpoint } from '../../model/endpoint.ts';
+import { type Endpoint, isLoopback, isRoutable } from '../../model/endpoint.ts';
 import type { Discovered } from '../../api/node-handle.ts';
 import { type AnnouncedEndpoints, Announcement, legacyReply } from './announcement.ts';
 import { keyOfLink, type MdnsInterface, type MdnsLink, type Reach } from './links.ts';
@@ -405,9 +405,9 @@ export class Discovery implements AsyncDisposable {
 }
 
 function tableFor({ address: own }: MdnsInterface): ServiceTable {
-  const onLoopback = own.startsWith('127.') || own === '::1';
+  const onLoopback = isLoopback(own);
   // Loopback addresses from another machine would mean this one, and link-local ones need a zone.
-  return new ServiceTable((address) => onLoopback || !/^127\.|^::1$|^fe[89ab]/i.test(address));
+  return new ServiceTable((address) => onLoopback || isRoutable(address));
 }
 
 function isSameLink(a: MdnsLink, b: MdnsLink): boolean {

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import { isIPv6Address } from '../../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { isLoopback, isZoned } from '../../model/endpoint.ts';
 
 /** The address of a node and its interface. */
 export interface MdnsInterface {
@@ -78,7 +79,7 @@ export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Re
 /** An address of this machine on that interface, with the IP version of `peer`. */
 export function addressTowards(peer: string, name: string, { interfaces }: MachineInterfaces): string | undefined {
   const family = isIPv6Address(peer) ? 'IPv6' : 'IPv4';
-  return interfaces[name]?.find((entry) => entry.family === family && !/^fe[89ab]/i.test(entry.address))?.address;
+  return interfaces[name]?.find((entry) => entry.family === family && !isZoned(entry.address))?.address;
 }
 
 /** `/proc/net/if_inet6`: address, index, prefix length, scope, flags and name, in hexadecimal. */
@@ -94,10 +95,6 @@ export function unsettledAddresses(table: string): Set<string> {
 
 export function contains(addresses: BlockList, address: string): boolean {
   return addresses.check(address, isIPv6Address(address) ? 'ipv6' : 'ipv4');
-}
-
-function isLoopback(address: string): boolean {
-  return address.startsWith('127.') || address === '::1';
 }
 
 function loopbackLink(address: string): MdnsLink {

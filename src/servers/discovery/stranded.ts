@@ -1,5 +1,5 @@
 /** Nodes of our cluster that are heard by mDNS but cannot be joined: on another interface, or only with an address of the other IP version. */
-import { formatEndpoint } from '../../model/endpoint.ts';
+import { formatEndpoint, isRoutable } from '../../model/endpoint.ts';
 import { addressTowards, machineInterfaces, type MdnsLink } from './links.ts';
 import { type DnsRecord, type Identity, ownerOf, type ServiceKind } from './records.ts';
 import { type FoundService, ServiceTable } from './service-table.ts';
@@ -42,7 +42,7 @@ export class Stranded {
 
   /** Records from a link without our address. */
   hear(records: readonly DnsRecord[], { name }: MdnsLink, now: number): void {
-    const table = this.#elsewhere.get(name) ?? new ServiceTable((address) => !/^127\.|^::1$|^fe[89ab]/i.test(address));
+    const table = this.#elsewhere.get(name) ?? new ServiceTable(isRoutable);
     this.#elsewhere.set(name, table);
     for (const service of table.take(records, now).found) this.add(service, name);
   }

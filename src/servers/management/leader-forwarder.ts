@@ -4,7 +4,7 @@
  */
 import { type Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { deadlineIn, earlierDeadline } from '../../io/deadlines.ts';
-import { type Endpoint, formatEndpoint, grpcTarget, isLocalHost, parseEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, grpcTarget, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
@@ -175,8 +175,8 @@ function managementOf(tags: ReadonlyMap<string, string>): Endpoint | undefined {
 function closedTo({ endpoints }: NodeView, tags: ReadonlyMap<string, string> | undefined): string | undefined {
   const management = tags && managementOf(tags);
   const [theirs, ours] = [parseEndpoint(tags?.get(TAG_EP_SERF) ?? ''), endpoints.get(TAG_EP_SERF)];
-  if (management === undefined || !isLocalHost(management.host)) return undefined;
-  if (theirs === undefined || isLocalHost(theirs.host) || theirs.host === ours?.host) return undefined;
+  if (management === undefined || !isLoopback(management.host)) return undefined;
+  if (theirs === undefined || isLoopback(theirs.host) || theirs.host === ours?.host) return undefined;
   return (
     `its management endpoint ${formatEndpoint(management)} is only reachable from its own machine: ` +
     'run the command there, or start it with an address that other machines can reach'
