@@ -190,7 +190,7 @@ function withoutTopLevelAwait(code) {
 
 /** A module that exports the script of a worker thread as a string, which no bundler changes. The script decompresses `code` and runs it. */
 function packedWorker(name, code) {
-  const params = { [constants.BROTLI_PARAM_QUALITY]: 6, [constants.BROTLI_PARAM_LGWIN]: 22 };
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 22 };
   const packed = brotliCompressSync(`(function (require, module) {${code}\n})`, { params }).toString('base64');
   const text = `require('node:zlib').brotliDecompressSync(Buffer.from('${packed}', 'base64')).toString()`;
   const script = `require('node:vm').runInThisContext(${text}, { filename: 'funknode-${name}-worker.cjs' })(require, {});`;

@@ -25,13 +25,18 @@ export function bundleTypes(dist, entries) {
     }
   };
   for (const entry of entries) for (const { name } of read(entry)) keep(entry, name);
-  const print = (statements) => statements.flatMap(({ isKept, text }) => (isKept ? [text] : []));
+  const print = (statements) => statements.flatMap(({ isKept, text }) => (isKept ? [indentWithTabs(text)] : []));
   return Object.fromEntries(
     [...modules].map(([module, statements]) => [
       `${module}.d.cts`,
       `${[...print(statements), 'export {};'].join('\n')}\n`,
     ]),
   );
+}
+
+/** The compiler indents by four spaces; tabs make the package smaller. */
+function indentWithTabs(text) {
+  return text.replace(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
 }
 
 /** A list of imports or exports becomes one statement for each name. */
