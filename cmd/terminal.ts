@@ -1,5 +1,5 @@
 /** Output of both programs. Every line is escaped here, so text from other machines cannot control the terminal or forge a line. */
-import { printable, printableJson } from '../src/model/text/printed-text.ts';
+import { abbreviated, printable, printableJson } from '../src/model/text/printed-text.ts';
 
 /** Prints one line of a result to stdout. */
 export function printLine(text: string): void {
@@ -9,6 +9,11 @@ export function printLine(text: string): void {
 /** Prints one line to stderr: an error, a warning, a hint or progress. */
 export function printNotice(text: string): void {
   process.stderr.write(`${printable(text)}\n`);
+}
+
+/** Prints an error or a warning that may quote the user's input, which is shortened if it is huge. */
+export function printProblem(text: string): void {
+  printNotice(abbreviated(text));
 }
 
 /** Prints a value to stdout as JSON. The style `line` is for JSON Lines. */

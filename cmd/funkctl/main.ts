@@ -12,7 +12,7 @@ import { fullHelp, HELP_CONFIGURATION } from './help.ts';
 import { addKvVerbs } from './kv-verbs.ts';
 import { addUsageHints, gathered, globals, identified, idOf, verb } from './verbs.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
-import { printJson, printLine, printNotice } from '../terminal.ts';
+import { printJson, printLine, printProblem } from '../terminal.ts';
 
 /** A drain waits until the node has released its shards. */
 const DRAIN_TIMEOUT_MS = 120_000;
@@ -451,7 +451,7 @@ async function run(): Promise<number> {
     }
     const text = errorMessage(error);
     // A command that has said all sets only the exit code.
-    if (text !== '') printNotice(`funkctl: ${text}`);
+    if (text !== '') printProblem(`funkctl: ${text}`);
     return exitCodeOf(error);
   }
 }

@@ -17,7 +17,7 @@ import {
 } from '../../src/io/tls/credential-file.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../src/io/user-file.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { formatDuration } from '../../src/model/text/durations.ts';
+import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from './exit-codes.ts';
 import type { GlobalOptions, TlsFiles } from './options.ts';
@@ -85,7 +85,7 @@ export async function connectAt(
 function seenAt(at: Endpoint): ReturnType<typeof findCredential> {
   return findCredential(at, { signal: AbortSignal.timeout(LOOK_MS) }).catch((error: unknown) => {
     if (error instanceof Error && error.name === 'TimeoutError')
-      return { kind: 'notSecured', silence: `${formatEndpoint(at)}: no answer within ${LOOK_MS / 1_000} s` };
+      return { kind: 'notSecured', silence: `${formatEndpoint(at)}: no answer within ${formatExactDuration(LOOK_MS)}` };
     throw error;
   });
 }

@@ -1,5 +1,6 @@
 /** What the declarations of commands share. */
 import { type Command, type CommandOptions, Option } from 'commander';
+import { abbreviated } from '../../src/model/text/printed-text.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
 import { type GlobalOptions, parsePermission } from './options.ts';
@@ -13,7 +14,7 @@ export function verb(parent: Command, name: string, description: string, options
 }
 
 export function addUsageHints(command: Command): Command {
-  return command.configureOutput({ outputError: (message, write) => write(withHint(message, command)) });
+  return command.configureOutput({ outputError: (message, write) => write(abbreviated(withHint(message, command))) });
 }
 
 /** Adds `--permission`, and `--right`, its name in 0.2.0. */

@@ -4,6 +4,7 @@ import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { MemberView, NodeView } from '../../src/model/node-view.ts';
 import { TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/tags.ts';
 import { printable } from '../../src/model/text/printed-text.ts';
+import { formatShortDuration } from '../../src/model/text/durations.ts';
 
 /** The part of a node handle that the view uses. */
 export interface Viewed {
@@ -90,7 +91,7 @@ export function liveText({ view, now }: Facts, how: { readonly showsAll: boolean
       member.tags.get(TAG_SERVICE_NAME) ?? '-',
       member.tags.get(TAG_ROLE) ?? '-',
       formatEndpoint(member.address),
-      ...(now === undefined ? [] : [`${Math.max(0, Math.round((now - member.knownSince) / 1_000))}s`]),
+      ...(now === undefined ? [] : [formatShortDuration(now - member.knownSince)]),
     ]);
   const left = members.length - rows.length;
   const counts = `${view.members.filter(isThere).length} present, ${view.members.length} known`;

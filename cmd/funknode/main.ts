@@ -7,7 +7,7 @@ import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts'
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { hasLostTerminal } from './signals.ts';
 import { fileOfEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
-import { printNotice } from '../terminal.ts';
+import { printProblem } from '../terminal.ts';
 
 async function main(words: readonly string[]): Promise<number> {
   const argv = words[0] === 'help' ? [...words.slice(1), '--help'] : words;
@@ -52,7 +52,7 @@ async function main(words: readonly string[]): Promise<number> {
     );
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    for (const problem of error.problems) printNotice(`funknode: ${problem}`);
+    for (const problem of error.problems) printProblem(`funknode: ${problem}`);
     return given.unknown.length > 0 ? EXIT_USAGE : EXIT_SETTINGS;
   }
 }
@@ -70,7 +70,7 @@ function problemsOf(settings: Settings): readonly string[] {
 
 async function printConfig(settings: Settings, asJson: boolean): Promise<number> {
   const { configText } = await import('./commands/config.ts');
-  for (const warning of settings.warnings) printNotice(`funknode: ${warning}`);
+  for (const warning of settings.warnings) printProblem(`funknode: ${warning}`);
   return await print(configText(settings, asJson));
 }
 

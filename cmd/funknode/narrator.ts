@@ -344,7 +344,7 @@ function healthLine(problem: HealthProblem | undefined, dataDir = 'the log'): Li
     case 'disk':
       return {
         level: 'error',
-        text: `a write to the disk of ${dataDir} has been stalled for 5 s: this node is not ready and should not be the leader; check the disk`,
+        text: `a write to the disk of ${dataDir} has been stalled for 5s: this node is not ready and should not be the leader; check the disk`,
       };
     case 'loop':
       return {

@@ -15,6 +15,7 @@ import {
   thisHost,
   waitingCards,
 } from './host-interface.ts';
+import { formatExactDuration } from '../model/text/durations.ts';
 
 /** Wait this long for a card without an address before using a tunnel or loopback. */
 export const ADDRESS_PATIENCE_MS = 60_000;
@@ -96,7 +97,11 @@ function lookFor({ wantedInterface: option, networksAllowed }: NodeConfig, host:
     if (best === undefined) return { lacks: `${lacks}, and no address in the allowed networks` };
     if (cards === '') return { chosen: withoutRank(best), lacks };
     if (isOnCard(best) || isLate) return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
-    return { lacks, plan: (leftS) => `this node starts as soon as that changes, or in ${leftS} s on ${best.address}` };
+    return {
+      lacks,
+      plan: (leftS) =>
+        `this node starts as soon as that changes, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
+    };
   }
   const [lacking] = isIP(option) === 0 ? waitingCards(host, option) : [];
   if (lacking !== undefined) return { lacks: lacking };
@@ -104,7 +109,10 @@ function lookFor({ wantedInterface: option, networksAllowed }: NodeConfig, host:
   if (typeof chosen !== 'string') return { chosen, lacks: '' };
   const lacks = `no interface has ${option}; ${chosen}`;
   if (isLate) throw new ConfigError([`interface: ${lacks}`]);
-  return { lacks, plan: (leftS) => `this node waits ${leftS} s for the address, then stops (exit code 78)` };
+  return {
+    lacks,
+    plan: (leftS) => `this node waits ${formatExactDuration(leftS * 1_000)} for the address, then stops (exit code 78)`,
+  };
 }
 
 function isAllowed(address: string, networks: readonly IpNetwork[]): boolean {

@@ -1,4 +1,5 @@
 /** Settings that must be equal on all nodes, or a shard could have two owners: those of its creator apply (docs/ownership.md section 1). */
+import { formatExactDuration } from './text/durations.ts';
 export interface Timing {
   /** `L`: duration of a lease to serve shards, milliseconds. */
   readonly leaseMs: number;
@@ -11,8 +12,8 @@ export interface Timing {
 
 export function describeTiming({ leaseMs, clockDrift, heartbeatMs, electionMs }: Timing): string {
   return (
-    `lease ${leaseMs} ms, clock drift ${clockDrift * 100} %, heartbeat ` +
-    `${heartbeatMs} ms, election timeout ${electionMs} ms`
+    `lease ${formatExactDuration(leaseMs)}, clock drift ${clockDrift * 100} %, heartbeat ` +
+    `${formatExactDuration(heartbeatMs)}, election timeout ${formatExactDuration(electionMs)}`
   );
 }
 

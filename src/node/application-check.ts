@@ -9,6 +9,7 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_APPLICATION } from '../model/tags.ts';
 import { killShell, spawnShell } from '../io/platform/shell.ts';
+import { formatExactDuration } from '../model/text/durations.ts';
 
 export interface ApplicationCheckOptions {
   readonly handle: Pick<NodeHandle, 'setTags'>;
@@ -117,7 +118,9 @@ function askPage(url: string, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const onFailure = (error: Error): void =>
-      resolve(signal.aborted ? `${url} did not respond within ${timeoutMs} ms` : `${url}: ${error.message}`);
+      resolve(
+        signal.aborted ? `${url} did not respond within ${formatExactDuration(timeoutMs)}` : `${url}: ${error.message}`,
+      );
     const request = (url.startsWith('https:') ? getSecurely : get)(url, { signal, agent: false }, (response) => {
       const { statusCode = 0 } = response;
       response.on('error', onFailure);
@@ -132,7 +135,7 @@ function runCommand(command: string, timeoutMs: number): Promise<string | undefi
   return new Promise((resolve) => {
     const child = spawnShell(command, { stdio: 'ignore' });
     const limit = setTimeout(() => {
-      resolve(`${command} did not exit within ${timeoutMs} ms`);
+      resolve(`${command} did not exit within ${formatExactDuration(timeoutMs)}`);
       killShell(child);
     }, timeoutMs);
     const end = (problem: string | undefined): void => {

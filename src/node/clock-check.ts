@@ -7,6 +7,7 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import { type Endpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { TAG_EP_HTTP } from '../model/tags.ts';
+import { formatDuration } from '../model/text/durations.ts';
 
 /** The first time, when the others are known; then once an hour. */
 const FIRST_MS = 10_000;
@@ -68,8 +69,8 @@ async function differenceText({ handle, now }: ClockCheckOptions): Promise<strin
 
 /** `aheadMs`: how far the other clock is ahead. */
 export function clockText(aheadMs: number): string {
-  const minutes = Math.round(Math.abs(aheadMs) / 60_000);
-  return `this machine's clock is ${minutes} minutes ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
+  const offset = formatDuration(Math.round(Math.abs(aheadMs) / 60_000) * 60_000);
+  return `this machine's clock is ${offset} ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
 }
 
 /** Undefined without an answer. Its certificate may not be valid by this very clock, and nothing is told to it. */

@@ -7,6 +7,7 @@ import type { Context } from './context.ts';
 import { ClockSkewError } from './errors.ts';
 import type { ErrorListener } from './failure-reports.ts';
 import { type RunRecord, type Span, spanAround, spanBefore } from './run-record.ts';
+import { formatDuration } from '../model/text/durations.ts';
 
 /** Clocks that differ by less count as equal. */
 const SKEW_MS_MAX = 5_000;
@@ -52,7 +53,7 @@ export class RunArbiter {
     const stepMs = offset - this.#offset;
     this.#offset = offset;
     if (Math.abs(stepMs) <= SKEW_MS_MAX) return false;
-    const jump = `${Math.round(Math.abs(stepMs) / 1_000)} s ${stepMs > 0 ? 'forward' : 'back'}`;
+    const jump = `${formatDuration(Math.round(Math.abs(stepMs) / 1_000) * 1_000)} ${stepMs > 0 ? 'forward' : 'back'}`;
     this.#report(new ClockSkewError(`the clock of ${me} jumped ${jump}, to ${formatTime(clocks.wall())}`));
     return true;
   }

@@ -15,6 +15,7 @@ import { type RunRecord, spanBefore } from './run-record.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
 import { reading } from './store.ts';
 import { Timetable } from './timetable.ts';
+import { formatDuration } from '../model/text/durations.ts';
 
 const STORE_RETRY_MS = 500;
 /** How often a waiting process checks whether its clock was set. */
@@ -184,7 +185,7 @@ export class Schedule implements AsyncDisposable {
     const lateMs = this.#context.clocks.wall() - Math.max(at, this.#busyUntil);
     if (this.#options.catchUp !== true && lateMs > LATE_MS_MAX) {
       this.#handledUpTo = at;
-      const late = `it would have started ${Math.round(lateMs / 60_000)} minutes late`;
+      const late = `it would have started ${formatDuration(lateMs)} late`;
       return this.#report(new WorkFailedError(`${this.#describe(at)} was skipped: ${late}`));
     }
     const before = spanBefore(state.record?.history ?? [], at)?.[1];

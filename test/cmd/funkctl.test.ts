@@ -75,7 +75,7 @@ describe('funkctl: showing', () => {
     const { code, out } = await again(['-e', node.address, 'status']);
     assert.equal(code, 0);
     assert.match(out, /Voters: +3: 1 missing, no majority\n/);
-    assert.match(out, /Waiting for: +a quorum of voters: n1 \(3 s\); start n1 again\n/);
+    assert.match(out, /Waiting for: +a quorum of voters: n1 \(3s\); start n1 again\n/);
     assert.match(out, /Leader ID: +none\n/);
     await node.server.close();
   });
@@ -277,6 +277,21 @@ describe('funkctl: exit codes', () => {
   it('1: the request was refused', async () => {
     const { code, out, err } = await run(['-e', cluster.leader.address, 'node', 'add', 'n1']);
     assert.deepEqual([code, out, err], [1, '', 'funkctl: node n1 is already a voter\n']);
+  });
+
+  it('shortens a huge argument that an error quotes', async () => {
+    const huge = 'x'.repeat(50_000);
+    for (const words of [
+      [huge],
+      ['status', '--timeout', huge],
+      ['events', '--kind', huge],
+      ['check', '--ca-file', huge],
+    ]) {
+      const { code, out, err } = await run(['-e', cluster.leader.address, ...words]);
+      assert.notEqual(code, 0);
+      assert.match(out + err, /characters omitted/);
+      assert.ok(out.length + err.length < 1_000);
+    }
   });
 
   it('2: wrong usage, which says what would be right', async () => {

@@ -133,7 +133,7 @@ describe('what a node tells', () => {
     node.waiting = { reason: 'quorum', nodes: ['n2', 'n3'] as NodeId[], since: 2_000, advice: 'start one of them' };
     node.emit({ kind: 'waiting', text: 'x' });
     node.emit({ kind: 'waiting', text: 'x' });
-    assert.deepEqual(log.lines, ['info waiting waiting for a quorum of voters: n2, n3 (3 s); start one of them']);
+    assert.deepEqual(log.lines, ['info waiting waiting for a quorum of voters: n2, n3 (3s); start one of them']);
     node.waiting = { reason: 'leader', nodes: [], since: 2_000, advice: 'wait' };
     node.emit({ kind: 'waiting', text: 'x' });
     assert.equal(log.lines.length, 1, 'an election is no news before it lasts');
@@ -190,9 +190,9 @@ describe('what a node tells', () => {
       node.emit({ kind: 'waiting', text: 'x' });
     }
     assert.deepEqual(log.lines, [
-      'info waiting waiting (3 s); do this',
-      'info waiting waiting for etcd (3 s); do this',
-      'info waiting another cluster has the same name, which requires manual intervention (3 s); do this',
+      'info waiting waiting (3s); do this',
+      'info waiting waiting for etcd (3s); do this',
+      'info waiting another cluster has the same name, which requires manual intervention (3s); do this',
     ]);
   });
 

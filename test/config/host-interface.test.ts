@@ -146,7 +146,7 @@ describe('a machine without an address', () => {
     assert.deepEqual([http.bind.host, http.advertise.host], ['0.0.0.0', '10.0.0.5']);
     assert.match(
       told.join('\n'),
-      /^eth0 has no address: this node starts as soon as that changes, or in 60 s on 127.0.0.1\neth0 now has the address 10/,
+      /^eth0 has no address: this node starts as soon as that changes, or in 60s on 127.0.0.1\neth0 now has the address 10/,
     );
   });
 
@@ -178,7 +178,7 @@ describe('a machine without an address', () => {
       assert.match(error.message, /no interface has 10\.9\.9\.9; this machine has lo 127/);
       return true;
     });
-    assert.match(told.join(), /: this node waits 1 s for the address, then stops \(exit code 78\)$/);
+    assert.match(told.join(), /: this node waits 1s for the address, then stops \(exit code 78\)$/);
     const { config } = await start({ cidrsAllowed: '10.0.0.0/8' }, [bare, bare, cabled]);
     assert.equal(config.interface.address, '10.0.0.5');
   });

@@ -82,7 +82,7 @@ describe('a standalone etcd', () => {
       said({ etcdEndpoints, leaseReads: true, hostsNeverSuspend: true }),
       /^leaseReads: cannot be used with/,
     );
-    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500 ms; .*whole seconds/);
+    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500ms; .*whole seconds/);
     assert.match(said({ etcdEndpoints, etcdCaFile: 'ca.pem' }), /requires https/);
     assert.match(said({ etcdEndpoints: 'https://e1:2379', etcdCertFile: 'c.pem' }), /both or neither/);
     assert.match(said({ etcdEndpoints, etcdPrefix: 'a//b' }), /"a\/\/b" is not a path of letters, digits/);
@@ -250,7 +250,7 @@ describe('settings', () => {
 
   it('warn of a lease that does not outlive an election', () => {
     const warnings = configWarnings(resolve({ interface: 'lo', lease: '400ms' }));
-    assert.match(warnings.join(), /lease 400 ms is short for an election/);
+    assert.match(warnings.join(), /lease 400ms is short for an election/);
   });
 
   it('never throw anything but a ConfigError, whatever is said', () => {

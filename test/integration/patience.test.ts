@@ -48,10 +48,7 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
     const waiting = node.ready({ signal: controller.signal });
     for await (const [warning] of on(process, 'warning') as AsyncIterable<[Error]>) {
       if (warning.name !== 'FunknodeWarning') continue;
-      assert.match(
-        warning.message,
-        /^ready\(\) has been waiting for 5 s: the node is Joining; 2 more nodes are needed/,
-      );
+      assert.match(warning.message, /^ready\(\) has been waiting for 5s: the node is Joining; 2 more nodes are needed/);
       break;
     }
     controller.abort();
@@ -63,10 +60,7 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
     await node.start();
     await assert.rejects(node.ready({ timeoutMs: 4_000 }), (error: Error) => {
       assert.ok(error instanceof NotReadyError);
-      assert.match(
-        error.message,
-        /not ready after 4000 ms: the node is Joining; 2 more nodes are needed: 1 of 3 expected/,
-      );
+      assert.match(error.message, /not ready after 4s: the node is Joining; 2 more nodes are needed: 1 of 3 expected/);
       return true;
     });
     const reason = new Error('enough');

@@ -63,10 +63,10 @@ describe('the check of an application', () => {
       probeOf(check, timeoutMs, () => beats)();
     assert.equal(await ask(`${base}/well`), undefined);
     assert.match((await ask(`${base}/ill`)) ?? '', /ill returned status 503/);
-    assert.match((await ask(`${base}/hangs`, 50)) ?? '', /not respond within 50 ms/);
+    assert.match((await ask(`${base}/hangs`, 50)) ?? '', /not respond within 50ms/);
     assert.equal(await ask('exit 0'), undefined);
     assert.match((await ask('exit 3')) ?? '', /exited with 3/);
-    assert.match((await ask('node -e "setTimeout(Object, 60000)"', 50)) ?? '', /not exit within 50 ms/);
+    assert.match((await ask('node -e "setTimeout(Object, 60000)"', 50)) ?? '', /not exit within 50ms/);
     const heard = probeOf('heartbeat', 1_000, () => beats);
     assert.match((await heard()) ?? '', /no heartbeat/);
     beats += 1;

@@ -24,7 +24,7 @@ it('a node whose clock is an hour wrong says so', { timeout: 120_000 }, async ()
       const logger: Logger = { log, child: () => logger };
       const end = checkClock({ handle, logger, now: () => Date.now() + aheadMs, firstMs: 1 });
     });
-  assert.match(await said(3_600_000), /^this machine's clock is 60 minutes ahead of the clock of n2, n3: correct/);
-  assert.match(await said(-3_600_000), /is 60 minutes behind the clock of n2, n3/);
+  assert.match(await said(3_600_000), /^this machine's clock is 1h00m ahead of the clock of n2, n3: correct/);
+  assert.match(await said(-3_600_000), /is 1h00m behind the clock of n2, n3/);
   server.close();
 });

@@ -298,7 +298,7 @@ describe('a wrong clock', () => {
     clock.aheadMs = 0;
     await trial.reach(2 * DAY + 3 * HOUR);
     assert.deepEqual([trial.runs.length, trial.runs.at(-1)?.at], [3, 2 * DAY + 3 * HOUR]);
-    assert.match(trial.errors.join(), /jumped 2592000 s back/);
+    assert.match(trial.errors.join(), /jumped 30d 0h back/);
   });
 
   it('that is set back over a daily run does not repeat it', async () => {
@@ -324,7 +324,7 @@ describe('a wrong clock', () => {
       await trial.pass(2 * MINUTE);
       assert.equal(trial.runs.length, runs);
       assert.equal(
-        /T03:00:00.000Z was skipped: it would have started 660 minutes late/.test(trial.errors.join()),
+        /T03:00:00.000Z was skipped: it would have started 11h00m late/.test(trial.errors.join()),
         runs === 0,
       );
     }

@@ -16,6 +16,7 @@ import { withNode } from '../connection.ts';
 import { ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
+import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 export type CheckFormat = 'text' | 'json' | 'prometheus';
 
@@ -34,7 +35,9 @@ export async function checkCluster(thresholds: Thresholds, format: CheckFormat, 
     if (worstOf(first) === 'ok') return first;
     await sleep(SETTLING_MS);
     return await look(client);
-  }).catch((error: unknown): readonly Finding[] => [{ name: 'cluster', grade: 'unknown', text: errorMessage(error) }]);
+  }).catch((error: unknown): readonly Finding[] => [
+    { name: 'cluster', grade: 'unknown', text: abbreviated(errorMessage(error)) },
+  ]);
   const grade = worstOf(findings);
   if (format === 'json') printJson({ grade, findings });
   else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, findings)) printLine(line);

@@ -9,6 +9,7 @@ import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/stor
 import { nodeIdOf } from '../../../src/model/ids.ts';
 import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../../src/offline.ts';
 import { printNotice } from '../../terminal.ts';
+import { formatExactDuration } from '../../../src/model/text/durations.ts';
 
 /** In the data directory: it was done, and is not done again. */
 const DONE_FILE = 'FORCED';
@@ -73,7 +74,7 @@ function markDone(dataDir: string): void {
 
 /** Gossips as the node that it is, so that keys and certificates are the right ones. */
 async function firstToAnswer(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
-  say(`looking for the other voters for ${(LOOKS * LOOK_MS) / 1_000} s: ${voters.join(', ')}`);
+  say(`looking for the other voters for ${formatExactDuration(LOOKS * LOOK_MS)}: ${voters.join(', ')}`);
   const node = new FunkNode({ ...config, thread: 'caller' });
   await node.start();
   try {

@@ -33,7 +33,8 @@ import {
   TOKEN_FLOOR_FLAG,
 } from './beginnings.ts';
 import { onlyVoterDirectory, WHERE_DATA_IS } from './own-directories.ts';
-import { printJson, printLine, printNotice } from '../../terminal.ts';
+import { abbreviated } from '../../../src/model/text/printed-text.ts';
+import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 
 const EXIT_DAMAGED = 65;
 /** Bytes of the data of an entry that are printed. */
@@ -60,7 +61,10 @@ If the password of the user root is lost:
 /** Resolves with the exit code. */
 export async function runOffline(argv: readonly string[]): Promise<number> {
   let code: number = EXIT_DONE;
-  const program = new Command('funknode').configureHelp({ helpWidth: 100 }).exitOverride();
+  const program = new Command('funknode')
+    .configureHelp({ helpWidth: 100 })
+    .configureOutput({ outputError: (message, write) => write(abbreviated(message)) })
+    .exitOverride();
   const act = <T, F = string>(work: (folder: F, options: T) => number | Promise<number>) => {
     return async (folder: F, options: T): Promise<void> => {
       code = await work(folder, options);
@@ -126,7 +130,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
       return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE;
     }
     const problems = error instanceof ConfigError ? error.problems : [errorMessage(error)];
-    for (const problem of problems) printNotice(`funknode: ${problem}`);
+    for (const problem of problems) printProblem(`funknode: ${problem}`);
     return exitCodeOf(error);
   }
   return code;
@@ -204,7 +208,7 @@ function conclude(trouble: StorageError | undefined, folder: string): number {
     printLine(`${folder} is valid: a node can start with it`);
     return EXIT_DONE;
   }
-  printNotice(`funknode: ${trouble.message}`);
+  printProblem(`funknode: ${trouble.message}`);
   return EXIT_DAMAGED;
 }
 

@@ -12,6 +12,7 @@ import { Narrator } from '../narrator.ts';
 import { systemdSender, tellSystemd } from '../systemd.ts';
 import { isHangUp, listenForStop } from '../signals.ts';
 import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
+import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 /** One or two are enough. After more, the banner is printed without endpoints. */
 const TURNS_MAX = 100;
@@ -99,7 +100,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     return EXIT_DONE;
   } catch (error) {
     endShow();
-    log.say('error', 'failed', errorMessage(error));
+    log.say('error', 'failed', abbreviated(errorMessage(error)));
     await node.stop().catch((later: unknown) => log.say('error', 'failed', String(later)));
     return exitCodeOf(error);
   }

@@ -3,6 +3,7 @@ import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { httpAddresses, matching } from '../option-values.ts';
 import { durationOption, type DurationOption, type Option, option, type OptionTable } from '../option.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface EtcdOptions {
   /**
@@ -114,7 +115,9 @@ export function etcdProblems(
         `${placeOf(key)}: cannot be used with ${endpoints}, where the first node creates the cluster and no node votes`,
     );
   if (values.etcdLease % 1_000 !== 0)
-    problems.push(`${placeOf('etcdLease')}: ${values.etcdLease} ms; etcd supports only whole seconds`);
+    problems.push(
+      `${placeOf('etcdLease')}: ${formatExactDuration(values.etcdLease)}; etcd supports only whole seconds`,
+    );
   if ((values.etcdCertFile === undefined) !== (values.etcdKeyFile === undefined))
     problems.push(`${placeOf('etcdCertFile')} and ${placeOf('etcdKeyFile')}: set both or neither`);
   const isPlain = values.etcdEndpoints.some((endpoint) => endpoint.startsWith('http:'));

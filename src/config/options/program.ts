@@ -28,7 +28,7 @@ export const OBJECT_PREFIX = '/config/objects/';
 export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   forceNewCluster: switchOption(false, {
     group: 'Discovery',
-    text: "after permanently losing a majority of the voters, create a new cluster from this node's data, with this node as the only voter. Applies once per data directory, and only if no other voter responds within 10 s; `funknode recover force-new-cluster` is the manual equivalent",
+    text: "after permanently losing a majority of the voters, create a new cluster from this node's data, with this node as the only voter. Applies once per data directory, and only if no other voter responds within 10s; `funknode recover force-new-cluster` is the manual equivalent",
     isAdvanced: true,
   }),
   tokenFloor: option(new Schema((given) => (isTimestamp(given) ? given : new Refusal())).optional(), {

@@ -8,6 +8,7 @@ import type { Leadership } from './leader.ts';
 import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** The limit is the longer of these two. */
 const STALL_MS_MIN = 3_000;
@@ -48,7 +49,7 @@ export class CommitStall {
     if (clock.healthyMs - this.#progressAt < limitMs) return;
     state.stalls = Math.min(state.stalls + 1, DOUBLINGS_MAX);
     state.abstainsUntil = clock.healthyMs + ABSTAIN_TIMEOUTS * config.electionMs;
-    const reason = `no entry was committed for ${limitMs / 1_000} s although voters answer heartbeats; the network may drop large packets (check the MTU)`;
+    const reason = `no entry was committed for ${formatExactDuration(limitMs)} although voters answer heartbeats; the network may drop large packets (check the MTU)`;
     state.notify({ kind: 'commitStalled', reason });
     becomeFollower(state, { term, leader: undefined, reason });
   }

@@ -18,6 +18,7 @@ import {
 } from '../../wire/serf/messages.ts';
 import type { SerfConfig } from './config.ts';
 import type { MemberRecords } from './member-records.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Serf has no limit; this one bounds the memory of queries that are not closed. */
 const OPEN_QUERIES_MAX = 1_024;
@@ -177,7 +178,7 @@ export class PendingQueries {
     if (!Number.isInteger(relayFactor) || relayFactor < 0 || relayFactor > RELAY_FACTOR_MAX)
       return `relayFactor is ${relayFactor}; it must be a whole number from 0 to ${RELAY_FACTOR_MAX}`;
     if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= QUERY_TIMEOUT_MS_MAX))
-      return `the timeout is ${timeoutMs} ms; it must be above 0 and at most ${QUERY_TIMEOUT_MS_MAX}`;
+      return `the timeout is ${formatExactDuration(timeoutMs)}; it must be above 0 and at most ${formatExactDuration(QUERY_TIMEOUT_MS_MAX)}`;
     if (this.#open.size >= OPEN_QUERIES_MAX) return `this node already has ${OPEN_QUERIES_MAX} open queries`;
     return undefined;
   }

@@ -30,6 +30,7 @@ import { LamportClock } from './lamport-clock.ts';
 import type { MemberRecord, MemberRecords } from './member-records.ts';
 import { RecentRing } from './recent-ring.ts';
 import { compilePattern } from '../../base/pattern.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Sends one Serf message to one node, as a datagram. */
 export type SendDirect = (to: Endpoint, message: Uint8Array) => void;
@@ -136,7 +137,7 @@ export class QueryHandler {
     if (asked === undefined) return 'the query is unknown, was already answered, or has expired';
     if (now > asked.deadline) {
       this.#unanswered.delete(token);
-      return `the query's deadline passed ${Math.ceil(now - asked.deadline)} ms ago`;
+      return `the query's deadline passed ${formatExactDuration(Math.ceil(now - asked.deadline))} ago`;
     }
     const problem = this.#respond(asked.query, { flags: 0, payload }, send);
     if (problem === undefined) this.#unanswered.delete(token);

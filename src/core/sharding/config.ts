@@ -1,5 +1,6 @@
 /** Settings of the shard ownership protocol. docs/ownership.md section 6 has the arithmetic that ties them together. */
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface ShardingConfig {
   /** Shards of the first map of a cluster; later maps keep the number of the first. Default 10000, clusterfunk's. */
@@ -137,7 +138,7 @@ export function warnShardingConfig(config: ShardingConfig, electionTimeoutMs: nu
   if (left >= needed) return [];
   const enough = Math.ceil((needed + RENEWAL_LATEST * config.renewIntervalMs) * (1 + d) + LEASE_MARGIN_MS);
   return [
-    `lease ${config.leaseMs} ms is short for an election timeout of ${electionTimeoutMs} ms: nodes stop serving shards during ` +
+    `lease ${formatExactDuration(config.leaseMs)} is short for an election timeout of ${formatExactDuration(electionTimeoutMs)}: nodes stop serving shards during ` +
       `elections. Set --lease to ${enough}ms or more`,
   ];
 }

@@ -14,6 +14,7 @@ import { rollingUpdate } from './deployments.ts';
 import { countLoads, type Plan, type PlanRequest, planShards } from './planner.ts';
 import { NO_TRAITS, type NodeTraits } from './targets.ts';
 import { sharesOf } from './quotas.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Highest reported number of maps until a capped plan is done. */
 const STEPS_MAX = 100_000;
@@ -277,7 +278,7 @@ function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, 
     const seconds = Math.ceil((update.restsAtMs - atMs) / 1_000);
     notes.push(
       'a rolling update is in progress: new nodes take over the shards of nodes that stop, and ' +
-        `receive their full share in ${seconds} s unless another node starts first`,
+        `receive their full share in ${formatExactDuration(seconds * 1_000)} unless another node starts first`,
     );
   }
   const excluded = new Set(settings.excluded);

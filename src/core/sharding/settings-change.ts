@@ -68,7 +68,7 @@ function problemOf(change: ShardSettingsChange, map: Numbering | undefined): str
   if (!isWhole(moveCap, 0, MOVE_CAP_MAX))
     return `the cap on moves must be 0 (no cap) to ${MOVE_CAP_MAX}, not ${moveCap}`;
   if (!isWhole(workerQuarantineMs, 0, WORKER_QUARANTINE_MS_MAX))
-    return 'the quarantine of worker ids must be 7 days or less';
+    return 'the quarantine of worker ids must be 7d or less';
   for (const [node, weight = 1] of change.nodeWeights ?? []) {
     if (!isNodeId(node)) return `"${node}" is not a node id`;
     if (!(weight >= NODE_WEIGHT_MIN && weight <= NODE_WEIGHT_MAX))

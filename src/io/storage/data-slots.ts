@@ -22,6 +22,7 @@ import {
 import type { DataDirectory, DataDirectoryOptions } from './data-directory.ts';
 import { DirectoryLock, lockHolder } from './directory-lock.ts';
 import { DirectoryUnusableError } from './disk-errors.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Choosing takes milliseconds; a process that holds the lock for longer hangs. */
 const CHOOSING_SECONDS_MAX = 10;
@@ -71,7 +72,7 @@ export async function takeTurn(folder: string): Promise<DirectoryLock> {
     if (performance.now() - heldSince >= CHOOSING_SECONDS_MAX * 1_000)
       throw new DirectoryUnusableError(
         folder,
-        `another node has been selecting a directory for ${CHOOSING_SECONDS_MAX} s`,
+        `another node has been selecting a directory for ${formatExactDuration(CHOOSING_SECONDS_MAX * 1_000)}`,
       );
     await delay(backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX));
   }

@@ -19,6 +19,22 @@ export function printable(text: string): string {
   );
 }
 
+/** Ordinary paths, addresses and names are shorter than this. */
+const LONG_WORD = /\S{301,}/g;
+const MESSAGE_CHARS_MAX = 1_500;
+
+/** Shortens an error message that quotes a huge argument. The end is kept, because it usually says what is wrong. */
+export function abbreviated(message: string): string {
+  const short = message.replace(LONG_WORD, (word) => withoutMiddle(word, 60, 20));
+  return short.length > MESSAGE_CHARS_MAX ? withoutMiddle(short, 300, 300) : short;
+}
+
+function withoutMiddle(text: string, head: number, tail: number): string {
+  const start = text.slice(0, head).replace(/[\ud800-\udbff]$/, '');
+  const end = text.slice(-tail).replace(/^[\udc00-\udfff]/, '');
+  return `${start}[${text.length - start.length - end.length} characters omitted]${end}`;
+}
+
 /** Escapes the control characters that remain in the strings of a JSON text. The result parses to the same value. */
 export function printableJson(json: string): string {
   return json.replace(CONTROL_IN_JSON, unicodeEscape);

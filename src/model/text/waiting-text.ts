@@ -1,4 +1,5 @@
 /** What a node waits for, in the words of its log and of `funkctl`. */
+import { formatLongDuration } from './durations.ts';
 
 interface Wait {
   readonly reason: string;
@@ -8,7 +9,7 @@ interface Wait {
 
 /** `waiting for a quorum of voters: n2, n3 (3 s); start one of them`, without the time unless `forMs` is given. */
 export function waitingText({ reason, nodes, advice }: Wait, forMs?: number): string {
-  const time = forMs === undefined ? '' : ` (${Math.round(forMs / 1_000)} s)`;
+  const time = forMs === undefined ? '' : ` (${formatLongDuration(Math.round(forMs / 1_000) * 1_000)})`;
   return `${beginning(reason, nodes)}${time}; ${advice}`;
 }
 

@@ -4,6 +4,7 @@ import { StoppedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import type { Timer } from '../../model/ports/timers.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** The node was not ready in time; the message says what it waits for. The node goes on. */
 export class NotReadyError extends FunkError {
@@ -45,7 +46,7 @@ export async function whenReady(
       warnLater(waitedMs + delayMs);
       // A node that knows of no obstacle may only be slow, so it gets until the second report.
       if (waitedMs === 0 && handle?.view().waiting === undefined) return;
-      warn(`ready() has been waiting for ${(waitedMs + delayMs) / 1_000} s: ${lacking(handle)}`);
+      warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${lacking(handle)}`);
     }, delayMs);
   };
   warnLater(0);
@@ -53,7 +54,8 @@ export async function whenReady(
     await new Promise<void>((resolve, reject) => {
       onAbort = () => reject(signal?.reason as Error);
       signal?.addEventListener('abort', onAbort);
-      const onLate = (): void => reject(new NotReadyError(`not ready after ${timeoutMs} ms: ${lacking(handle)}`));
+      const onLate = (): void =>
+        reject(new NotReadyError(`not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${lacking(handle)}`));
       if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
       const look = (node: NodeHandle): void => {
         again?.cancel();

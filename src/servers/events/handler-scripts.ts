@@ -10,6 +10,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { type HandlerSpec, isWanted } from '../../model/handler-spec.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** Only the last bytes of the output are kept. serf: maxBufSize. */
 const OUTPUT_BYTES_MAX = 8 * 1024;
@@ -84,7 +85,7 @@ export class HandlerScripts {
     const { output, cut, trouble } = await this.#execute(spec.script, environmentOf(event, handle), inputOf(event));
     const tookMs = Math.round(performance.now() - begunAt);
     logger.log('debug', 'handlerRun', { script: spec.script, event: event.event, tookMs, output: output.toString() });
-    if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: ${tookMs} ms`);
+    if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: ${formatExactDuration(tookMs)}`);
     if (cut > 0)
       this.#warn(`handler ${spec.script} exceeded the output limit of ${OUTPUT_BYTES_MAX} bytes by ${cut} bytes`);
     if (trouble !== undefined) this.#warn(`handler ${spec.script} ${trouble}`);
@@ -130,7 +131,7 @@ export class HandlerScripts {
       child.stdin.on('error', () => undefined);
       child.stdin.end(input);
       child.once('close', (code, signal) => {
-        if (wasKilled) end(`was killed after ${RUN_MS_MAX / 1_000} s, or because the node stopped`);
+        if (wasKilled) end(`was killed after ${formatExactDuration(RUN_MS_MAX)}, or because the node stopped`);
         else if (signal !== null) end(`was terminated by ${signal}`);
         else end(code === 0 ? undefined : `exited with code ${code}: ${tail.bytes.toString().trim()}`);
       });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { renameAsync } from '../../io/platform/files.ts';
 import type { HistoryKind, HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
+import { abbreviated } from '../../model/text/printed-text.ts';
 
 /** Of each of the two files: some 8,000 records. */
 const FILE_BYTES_MAX: number = 1 << 20;
@@ -61,7 +62,7 @@ export class HistoryFile implements History {
     const count = (this.#inMinute.get(record.kind) ?? 0) + 1;
     this.#inMinute.set(record.kind, count);
     if (count <= RECORDS_PER_MINUTE)
-      this.#add({ at: at - Math.floor(ageMs), ...record, text: record.text.slice(0, TEXT_MAX) });
+      this.#add({ at: at - Math.floor(ageMs), ...record, text: abbreviated(record.text).slice(0, TEXT_MAX) });
   }
 
   async read(): Promise<readonly HistoryRecord[]> {

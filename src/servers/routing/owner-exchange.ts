@@ -18,6 +18,7 @@ import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
+import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface OwnerRequest {
   readonly method: string;
@@ -203,7 +204,13 @@ class OwnerExchange {
     if (this.#isSettled) return;
     const { answerTimeoutMs } = this.#asked;
     this.#timer = setTimeout(
-      () => this.#fail(this.#refusal('timeout', `${this.#away.owner} did not respond within ${answerTimeoutMs} ms`)),
+      () =>
+        this.#fail(
+          this.#refusal(
+            'timeout',
+            `${this.#away.owner} did not respond within ${formatExactDuration(answerTimeoutMs)}`,
+          ),
+        ),
       answerTimeoutMs,
     );
   }

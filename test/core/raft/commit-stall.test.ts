@@ -56,7 +56,7 @@ describe('a leader that cannot commit', () => {
     const request = core.propose('large');
     assertAbout(leadFor(core, MINUTE_MS, [N2, N3]), 3_000);
     assert.equal(codeOf(core, request), 'unknown');
-    assert.match(JSON.stringify(core.events), /steppedDown[^}]*no entry was committed for 3 s/);
+    assert.match(JSON.stringify(core.events), /steppedDown[^}]*no entry was committed for 3s/);
   });
 
   it('steps down although a minority keeps acknowledging new entries', () => {

@@ -303,7 +303,7 @@ describe('sharding: settings', () => {
 
   it('section 6: a lease that an election outlives is warned of by name, with the one that would do', () => {
     const [warning] = warnShardingConfig(shardingConfig(), 1_000);
-    assert.match(warning ?? '', /lease 900 ms .* 1000 ms.*--lease to 32\d\dms/);
+    assert.match(warning ?? '', /lease 900ms .* 1s.*--lease to 32\d\dms/);
     assert.deepEqual(warnShardingConfig(shardingConfig({ leaseMs: 3_230 }), 1_000), []);
     assert.equal(warnShardingConfig(shardingConfig({ leaseMs: 892 }), 250).length, 1);
   });

@@ -157,7 +157,7 @@ describe('sharding: the report of a plan', () => {
     const made = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 560_000 } });
     assert.deepEqual([made.moved, made.fewest], [0, 0]);
     assert.deepEqual(made.notes, [
-      'a rolling update is in progress: new nodes take over the shards of nodes that stop, and receive their full share in 240 s unless another node starts first',
+      'a rolling update is in progress: new nodes take over the shards of nodes that stop, and receive their full share in 240s unless another node starts first',
     ]);
     const rests = report(mapOf('aaabbb'), { takers: 'abc', traits, request: { atMs: 900_000 } });
     assert.deepEqual([rests.moved, rests.notes], [2, []]);

@@ -182,7 +182,7 @@ describe('processes on macOS', () => {
     simulate('darwin');
     replace(childProcess, 'spawn', () => Object.assign(new EventEmitter(), { pid: 4711 }));
     const kills = replace(process, 'kill', () => fail('EPERM'));
-    assert.match((await probeOf('check', 1, () => 0)()) ?? '', /within 1 ms/);
+    assert.match((await probeOf('check', 1, () => 0)()) ?? '', /within 1ms/);
     await new Promise(setImmediate);
     assert.deepEqual(kills, [[-4711, 'SIGKILL']]);
   });

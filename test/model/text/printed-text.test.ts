@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { printable, printableJson, shellOperand, shellWord } from '../../../src/model/text/printed-text.ts';
+import {
+  abbreviated,
+  printable,
+  printableJson,
+  shellOperand,
+  shellWord,
+} from '../../../src/model/text/printed-text.ts';
 
 describe('printable', () => {
   it('escapes control characters and leaves other text alone', () => {
@@ -43,5 +49,21 @@ describe('shellWord', () => {
 
   it('keeps an operand from being parsed as an option', () => {
     assert.deepEqual(['--prune', '-a b', 'a-b'].map(shellOperand), ['"--" "--prune"', '"--" "-a b"', 'a-b']);
+  });
+});
+
+describe('abbreviated', () => {
+  it('leaves an ordinary message unchanged', () => {
+    const message = `cannot read ${'/directory'.repeat(25)}: ${'some advice '.repeat(50)}`;
+    assert.equal(abbreviated(message), message);
+  });
+
+  it('keeps the start and the end of a message that quotes a huge argument', () => {
+    for (const argument of ['x'.repeat(50_000), 'a b '.repeat(9_000), `x${'\u{1f600}'.repeat(9_000)}`]) {
+      const short = abbreviated(`--lease: "${argument}" is not a duration`);
+      assert.match(short, /^--lease: ".*\[\d+ characters omitted\].*" is not a duration$/);
+      assert.ok(short.length < 700);
+      assert.equal(Buffer.from(short).toString(), short, 'no surrogate pair is split');
+    }
   });
 });

@@ -98,7 +98,7 @@ describe('tokens of a secured cluster', () => {
     await invalid({ nodeRole: 'king' }, /one of voter, non-voter, non-member/);
     await invalid({ nodeRole: 'voter', roles: ['root'] }, /apply to users, not to node tokens/);
     await invalid({ user: 'x'.repeat(129) }, /128 bytes/);
-    await invalid({ nodeRole: 'voter', lastsMs: 367 * 24 * HOUR_MS }, /366 days/);
+    await invalid({ nodeRole: 'voter', lastsMs: 367 * 24 * HOUR_MS }, /366d/);
     const open = { ...context, identity: undefined };
     await assert.rejects(create(open, { nodeRole: 'voter' }), (e) => e instanceof RefusedError);
   });

@@ -6,6 +6,7 @@ import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, stateOf } from './node-state.ts';
+import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** The first election may take so long: until then no quorum is missing. */
 const QUORUM_PATIENCE_MS = 1_000;
@@ -82,7 +83,7 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
     : hold !== undefined && hold.until > now
       ? `this node failed ${hold.deaths} times in five minutes ` +
         `to renew its lease: the leader ${leader} will not assign it shards for another ` +
-        `${Math.ceil((hold.until - now) / 1_000)} s (--flap-hold)`
+        `${formatExactDuration(Math.ceil((hold.until - now) / 1_000) * 1_000)} (--flap-hold)`
       : `the leader ${leader} has not assigned shards to this node ` +
         `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${leader} for the cause`;
   return { reason: 'shards', nodes: [leader], since, advice };

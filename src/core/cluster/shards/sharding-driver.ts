@@ -27,6 +27,7 @@ import { drop, notify, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import { unreadableEntry } from '../replica/unreadable-state.ts';
 import { ShardStateTransfer, type StateAck, type StateMessage } from './shard-state-transfer.ts';
+import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** Members through which answers go back to owners outside the Raft group. One per owner. */
 const ROUTES_MAX = 8_192;
@@ -380,7 +381,7 @@ export class ShardingDriver {
         this.#context.shardHolds.onHeld(node, { deaths, until: now + forMs }, now);
         warn(
           `node ${node} failed ${deaths} times in five minutes to renew its lease: ` +
-            `it will not be assigned shards for ${seconds} s`,
+            `it will not be assigned shards for ${formatExactDuration(seconds * 1_000)}`,
           effects,
         );
         return;

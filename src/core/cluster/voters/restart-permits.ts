@@ -18,6 +18,7 @@ import type { ClusterContext } from '../context.ts';
 import { notify, refusal } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Done } from './autopilot.ts';
+import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** How often a leader looks whether the node is back. */
 const LOOK_MS = 250;
@@ -137,7 +138,7 @@ export class RestartPermits {
     const { permit } = this.#context.ownMember.replica.state;
     if (permit !== undefined && permit.holder !== holder) {
       const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
-      return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${Math.ceil(leftMs / 1_000)} s more`;
+      return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)} more`;
     }
     if (this.#waits.length >= WAITS_MAX) return 'too many concurrent requests';
     // A holder may always extend its permit: its node may be down right now.

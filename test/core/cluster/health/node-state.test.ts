@@ -157,7 +157,7 @@ describe('what a node waits for', () => {
     const hold = { deaths: 3, until: 17_200 };
     assert.match(
       waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000, hold }))?.advice ?? '',
-      /^this node failed 3 times in five minutes .*: the leader b will not assign it shards for another 8 s \(--flap-hold\)$/,
+      /^this node failed 3 times in five minutes .*: the leader b will not assign it shards for another 8s \(--flap-hold\)$/,
     );
     assert.equal(waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 6_000 })), undefined, 'it takes a moment');
     assert.equal(waitingOf(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);

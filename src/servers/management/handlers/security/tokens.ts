@@ -33,7 +33,7 @@ export async function createToken(
   const { store, identity } = securedParts(context);
   const use = useOf(request, identity);
   const lastsMs = request.lastsMs === 0 ? LASTS_MS : request.lastsMs;
-  if (lastsMs > LASTS_MAX_MS) throw new InvalidRequestError('a token can be valid for at most 366 days');
+  if (lastsMs > LASTS_MAX_MS) throw new InvalidRequestError('a token can be valid for at most 366d');
   const auth = await readAuth(store);
   if (use.kind === 'login') await prepareUser(store, auth, { user: use.user, roles: request.roles });
   const now = new SystemClock().wall();
