@@ -44,6 +44,9 @@ const RETURN_CAUSES: Readonly<Partial<Record<NodeCause, NodeCause>>> = {
   applicationFailed: 'applicationRecovered',
 };
 
+/** Only these causes can take a part of a node's shards. With any other, the node loses all of them at once. */
+const VOLUNTARY: readonly NodeCause[] = ['drained', 'stopped', 'excluded', 'applicationFailed'];
+
 export interface ShardMove {
   readonly version: number;
   /** When the map became active on this node, in monotonic milliseconds. */
@@ -173,10 +176,10 @@ export class ShardMoves {
       if (!remaining.has(node)) {
         move.unexplained.set(node, owner);
         this.#noteAbsent(node, 'unknown', boot);
-      } else if (losers.has(node) && moveCap > 0 && !move.causes.has(node)) {
+      } else if (losers.has(node) && !move.causes.has(node)) {
         const cause = causeOfLoss(node);
-        if (cause === undefined) move.shrinking.add(node);
-        else move.causes.set(node, cause);
+        if (cause !== undefined && VOLUNTARY.includes(cause)) move.causes.set(node, cause);
+        else if (moveCap > 0) move.shrinking.add(node);
       }
     }
     this.#waiting.push(move);
@@ -208,8 +211,7 @@ export class ShardMoves {
 
   #explain(node: string, cause: NodeCause): void {
     for (const { unexplained, shrinking, causes } of this.#waiting) {
-      // A node that has failed loses all its shards at once, so its failure does not explain a partial loss.
-      if (unexplained.delete(node) || (shrinking.delete(node) && cause !== 'failed')) causes.set(node, cause);
+      if (unexplained.delete(node) || (shrinking.delete(node) && VOLUNTARY.includes(cause))) causes.set(node, cause);
     }
     if (this.#map?.owners.some((owner) => owner.node === node) !== true)
       this.#noteAbsent(node, cause, this.#absent.get(node)?.boot);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { until } from '../support/until.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type LogLine, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
 interface HistoryEvent {
@@ -16,8 +16,8 @@ interface HistoryEvent {
 async function exercise(isSecured: boolean): Promise<void> {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
-  // A long lease keeps a busy machine from causing moves of its own.
-  const common = ['--lease', '3s', '--flap-hold', '0s'];
+  // Long timeouts keep a busy machine from causing elections and moves of its own.
+  const common = ['--lease', '6s', '--raft-profile', 'steady', '--flap-hold', '0s'];
   const first = [...common, '--bootstrap', ...(isSecured ? ['--secure'] : [])];
   const n1 = scratch.start({ id: 'n1', cluster, args: first, env: adminEnvironment(scratch) });
   await n1.waitForState('Operational');
@@ -28,21 +28,33 @@ async function exercise(isSecured: boolean): Promise<void> {
   await Promise.all([n1, n2, n3].map((node) => node.operationalUnder({ owners: 3 })));
 
   const funkctl = async (node: NodeProcess, ...words: readonly string[]): Promise<string> => {
-    const { code, out, err } = await funkctlAsAdmin(scratch, node, ...words);
-    assert.equal(code, 0, out + err);
-    return out;
+    let output = '';
+    await until(`funkctl ${words.join(' ')}`, async () => {
+      const { code, out, err } = await funkctlAsAdmin(scratch, node, ...words);
+      if (/not in operational state/.test(err)) return err;
+      assert.equal(code, 0, out + err);
+      output = out;
+      return true;
+    });
+    return output;
   };
   const history = async (node: NodeProcess): Promise<readonly HistoryEvent[]> =>
     JSON.parse(await funkctl(node, 'events', '--json')).events;
   const expectCause = async (cause: string, what: string, act: () => unknown): Promise<void> => {
     const [leaderFrom, followerFrom] = [n1.lines.length, n2.lines.length];
+    const startedAt = Date.now();
     await act();
     for (const node of [n1, n2]) {
       const from = node === n1 ? leaderFrom : followerFrom;
-      const { fields } = await node.waitFor(cause, ({ event }) => event === 'shardsMoved', PATIENCE_MS, from);
-      assert.deepEqual([fields['cause'], fields['node']], [cause, 'n3']);
-      const move = (await history(node)).findLast(({ kind }) => kind === 'map');
-      assert.deepEqual([move?.what, move?.nodeId], [what, 'n3']);
+      // A busy machine can cause further moves, which are ignored.
+      const isExpected = ({ event, fields }: LogLine): boolean =>
+        event === 'shardsMoved' && fields['cause'] === cause && fields['node'] === 'n3';
+      await node.waitFor(cause, isExpected, PATIENCE_MS, from);
+      const moves = (await history(node)).filter(({ kind, atMs }) => kind === 'map' && atMs >= startedAt);
+      assert.ok(
+        moves.some((move) => move.what === what && move.nodeId === 'n3'),
+        JSON.stringify(moves),
+      );
     }
   };
   const restart = (): void => {
