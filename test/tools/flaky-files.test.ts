@@ -22,6 +22,7 @@ function runProject(flakyList: string, failures: Readonly<Record<string, number>
   const root = tempDir('project', scratch);
   for (const path of ['run.js', 'budget.js', 'support', 'tools'])
     cpSync(join(ROOT, 'dist/test', path), join(root, 'dist/test', path), { recursive: true });
+  cpSync(join(ROOT, 'test/tools/isolated-node.sh'), join(root, 'test/tools/isolated-node.sh'));
   for (const folder of ['test/e2e', 'dist/test/e2e']) mkdirSync(join(root, folder), { recursive: true });
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(root, 'tsconfig.json'), '{}');
