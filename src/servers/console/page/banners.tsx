@@ -12,7 +12,7 @@ const INDICATORS = {
   old: 'Disconnected',
   past: 'Past state',
   outage: 'Critical',
-  gossip: 'Members only',
+  gossip: 'Gossip only',
   live: 'Live',
 } as const;
 

@@ -46,7 +46,7 @@ export function MemberView(): JSX.Element | null {
           <dd>
             <span class={`state ${displayedStatus(row)}`}>{displayedStatus(row)}</span>
           </dd>
-          <dd class="note">{isGone ? `last contact ${age} ago` : `in the cluster for ${age}`}</dd>
+          <dd class="note">{isGone ? `last contact ${age} ago` : `known to ${picture.node.id} for ${age}`}</dd>
         </div>
         <div>
           <dt>Role</dt>

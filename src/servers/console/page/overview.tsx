@@ -121,10 +121,7 @@ function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: 
       <Fact name="Shards" note={describeShards(picture, facts)} isBad={leaderless || facts.unserved > 0}>
         {map === undefined ? 'none yet' : countText(map.shardCount)}
       </Fact>
-      <Fact
-        name="Restart permit"
-        note={node.permit === null ? 'no restart in progress' : `held by ${node.permit.holder}`}
-      >
+      <Fact name="Restart permit" note={node.permit === null ? 'no planned restart' : `held by ${node.permit.holder}`}>
         {node.permit?.node ?? 'not held'}
       </Fact>
       <AskedFacts picture={picture} />
@@ -136,7 +133,7 @@ function describeShards(picture: Picture, { unserved, pauses = [], isMoving }: C
   if (isLeaderless(picture)) return 'not served';
   if (unserved > 0) return `${countText(unserved)} without a live owner`;
   if (pauses.length > 0) return 'moves are paused';
-  return isMoving ? 'moves in progress' : 'no moves in progress';
+  return isMoving ? 'moves in progress' : 'none moving';
 }
 
 function formatTolerance(spare: number): string {
@@ -168,7 +165,7 @@ function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Pi
       </Fact>
       <Fact
         name={next === null ? 'TLS' : 'Next certificate expiry'}
-        note={next === null ? 'traffic is not encrypted' : `on ${next.name}`}
+        note={next === null ? 'not encrypted' : `on ${next.name}`}
       >
         {next === null ? 'off' : formatExpiry(next.leftMs)}
       </Fact>

@@ -11,9 +11,9 @@ import { PresentAlone } from './present-alone.tsx';
 import { CertificateList, ONCE, ToldList, UserList } from './security-lists.tsx';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
-export function SecurityView(): JSX.Element | null {
+export function SecurityView(): JSX.Element {
   const { caller, picture } = useKnown();
-  if (caller === undefined || picture === undefined) return null;
+  if (caller === undefined || picture === undefined) return <p class="quiet pad">Loading…</p>;
   const { certificate, id } = picture.node;
   const isAdmin = caller.isEnforced && caller.rights.includes('admin');
   return (
