@@ -189,7 +189,7 @@ describe('a restart permit', () => {
     });
   });
 
-  for (const how of ['in order', 'by kill'] as const) {
+  for (const how of ['gracefully', 'by SIGKILL'] as const) {
     it(`restarts five nodes ${how} as a new deployment, never takes two from the cluster, and moves most shards once`, () => {
       play('rolling restart', 5, (simulation) => {
         const moves = countMoves(simulation);
@@ -202,7 +202,7 @@ describe('a restart permit', () => {
           };
           mustBecome(simulation, `a permit for ${machine.nodeId}`, granted, 60_000);
           mustBecome(simulation, 'all in their places', () => missing(simulation, 'gossip may lag'), 1_000);
-          if (how === 'in order') leave(simulation, machine);
+          if (how === 'gracefully') leave(simulation, machine);
           else simulation.crash(machine, 'killed');
           simulation.run(1_000);
           assert.deepEqual(new Set(holders(simulation)), new Set([machine.nodeId]), 'it lasts while the node is away');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { InvariantError } from '../../../src/base/assert.ts';
 import type { ClusterEffect, ClusterInput } from '../../../src/core/cluster/messages.ts';
+import type { RequestId } from '../../../src/model/ids.ts';
 import { quietOptions } from '../../sim/options.ts';
 import type { SimulatedProcess } from '../../sim/process.ts';
 import { form, whole } from '../../sim/scenarios.ts';
@@ -56,5 +57,24 @@ describe('an error in a decoder', () => {
   it('stops the node if it is a broken invariant', () => {
     const bytes = throwingBytes(new InvariantError('a planted invariant'));
     assert.throws(() => startNode().turn({ kind: 'datagram', channel: 'gossip', from: FROM, bytes }), InvariantError);
+  });
+});
+
+describe('a node whose tags are at the size limit', () => {
+  it('keeps running when it cannot publish that its disk is nearly full', () => {
+    const { simulation, turn } = startNode();
+    let requestId = 1_000_000;
+    const accepts = (length: number): boolean => {
+      const request = { kind: 'setTags', tags: new Map([['large', 'x'.repeat(length)]]) } as const;
+      const effects = turn({ kind: 'request', requestId: requestId++ as RequestId, request });
+      return effects.some((effect) => effect.kind === 'reply' && effect.outcome.kind === 'done');
+    };
+    let length = 0;
+    for (let step = 2 ** 16; step >= 1; step /= 2) if (accepts(length + step)) length += step;
+    assert.ok(length > 60_000 && length < 2 ** 16, `${length} bytes were accepted`);
+    const effects = turn({ kind: 'diskSpace', diskSpace: 'low' });
+    assert.ok(effects.some((effect) => effect.kind === 'notify' && effect.event.kind === 'storageRoomChanged'));
+    simulation.run(1_000);
+    whole(simulation, 'serving', 1_000);
   });
 });

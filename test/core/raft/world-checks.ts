@@ -45,8 +45,8 @@ export class WorldChecks {
 
   started(node: Node): void {
     const raft = present(node.raft, 'a node that starts runs');
-    // I-7, across restarts: nothing durable goes back.
-    assert(raft.term >= (this.#seen.get(node.id)?.term ?? 0) - 1e9, 'a term is a number');
+    // A crash may lose a term that was only in memory, but not one that was on disk.
+    assert(raft.term >= node.disk.hardState.term, `I-7: ${node.id} restarted below its durable term`);
     this.#seen.set(node.id, {
       leaseUntil: Number.NEGATIVE_INFINITY,
       commitIndex: raft.commitIndex,

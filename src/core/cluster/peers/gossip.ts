@@ -5,7 +5,7 @@ import type { Endpoint } from '../../../model/endpoint.ts';
 import type { GossipRequest } from '../../../model/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
-import { TAG_DRAINED, TAG_REMOVED } from '../../../model/tags.ts';
+import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../messages.ts';
@@ -67,17 +67,26 @@ export class Gossip {
   /** Publishes changes of this node's tags; undefined removes one. */
   changeTags(changes: ReadonlyMap<string, string | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers } = this.#context;
-    peers.setTags(peers.tagsWith(changes));
+    peers.setTags(this.#fitTags(changes));
     this.step({ kind: 'setTags', tags: new Map(peers.tags) }, now, effects);
   }
 
   /** The change is urgent: other nodes need it to explain the shard map that follows within milliseconds. */
   publishDrained(isDrained: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const tags = this.#fitTags(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]));
+    if (this.#context.peers.setTags(tags)) this.step({ kind: 'setTags', tags, isUrgent: true }, now, effects);
+  }
+
+  /**
+   * Returns this node's tags with the changes applied. If the application's tags leave too little space, the changed
+   * status tags are left out. Space for the essential tags was reserved when the application's tags were accepted.
+   */
+  #fitTags(changes: ReadonlyMap<string, string | undefined>): ReadonlyMap<string, string> {
     const { peers, serf } = this.#context;
-    const tags = peers.tagsWith(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]));
-    // If the application's tags leave no space, the node is drained without the mark.
-    if (serf.checkTags(tags) === undefined && peers.setTags(tags))
-      this.step({ kind: 'setTags', tags, isUrgent: true }, now, effects);
+    const tags = peers.tagsWith(changes);
+    if (serf.checkTags(tags) === undefined) return tags;
+    const isOptional = (name: string): boolean => changes.has(name) && !ESSENTIAL_TAGS.includes(name);
+    return new Map([...tags].filter(([name]) => !isOptional(name)));
   }
 
   /** For a caller, who gets a reply. */
