@@ -49,7 +49,7 @@ async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
       'who leads, and how many may be lost',
       msTo(`${down}: n\\d is now the leader. The cluster can tolerate the loss of 1 more`),
     ],
-    ['that its shards have new owners', msTo(`${leader.id} serves none now`)],
+    ['that its shards have new owners', msTo(`${leader.id} no longer owns any`)],
   ];
 }
 

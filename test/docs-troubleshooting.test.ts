@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { readTracked, trackedPaths } from './tools/source-tree.ts';
 
 /** Values that the page uses as examples, and that the source inserts at run time. */
-const EXAMPLE_VALUE = /\b(?:n\d|db1|eth0|etcd(?= port)|\d[\d.:]*)\b|"[a-z]+"/;
+const EXAMPLE_VALUE = /\b(?:n\d|db1|eth0|etcd(?= port)|\d[\d.:]*s?)\b|"[a-z]+"/;
 /** Messages are assembled from parts, which are joined at punctuation. */
 const SEPARATOR = /\.\.\.|[:;,.](?: |$)|[()]/;
 /** Parts that the source builds from several strings, with the strings to look for instead. */

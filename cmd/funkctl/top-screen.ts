@@ -24,10 +24,10 @@ const HAPPENINGS_ROWS = 6;
 const BAR_MAX = 20;
 
 const MARKS: Readonly<Record<Severity, string>> = {
-  fault: colors.red(colors.bold('Trouble')),
+  fault: colors.red(colors.bold('Critical')),
   warning: colors.yellow(colors.bold('Warning')),
   notice: colors.cyan(colors.bold('Note')),
-  well: colors.green(colors.bold('All is well')),
+  well: colors.green(colors.bold('Healthy')),
 };
 
 /** The cluster as the watched node tells it. */
@@ -220,7 +220,7 @@ function wrapped(text: string, width: number): readonly string[] {
   const lines = [''];
   for (const word of text.split(' ')) {
     const last = lines.at(-1) ?? '';
-    const room = lines.length === 1 ? width - 'All is well: '.length : width;
+    const room = lines.length === 1 ? width - 'Critical: '.length : width;
     if (last !== '' && last.length + 1 + word.length > room) lines.push(word);
     else lines[lines.length - 1] = last === '' ? word : `${last} ${word}`;
   }

@@ -143,7 +143,9 @@ export class ShardMoves {
       if (isOpen && now < this.nextDeadline() && this.#waiting.length <= WAITING_MAX) break;
       for (const node of move.unexplained.keys()) move.causes.set(node, 'unknown');
       this.#waiting.shift();
-      moves.push(describeMove(move));
+      const described = describeMove(move);
+      // A new map can leave every shard where it was, for example after an election.
+      if (described.moved > 0 || described.cause !== 'rebalanced') moves.push(described);
     }
     return moves;
   }

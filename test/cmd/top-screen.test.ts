@@ -64,10 +64,7 @@ describe('funkctl top', () => {
   it('begins with the verdict, and shows who owns how much', () => {
     const text = shown(stateAfter());
     assert.match(text, /^shop, as n1 sees it/);
-    assert.match(
-      text,
-      /All is well: Operational: every shard is served\. The cluster can tolerate 1\s+voter\s+failure/,
-    );
+    assert.match(text, /Healthy: Operational: every shard is served\. The cluster can tolerate\s+1\s+voter\s+failure/);
     assert.match(text, /leader n1, term 4 \| 3 voters, 1 can fail \| 3 of 3 members alive \| 300 shards/);
     assert.match(text, /\nn2 +Follower +alive +a +100 +█{20}/);
   });

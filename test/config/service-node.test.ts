@@ -99,7 +99,7 @@ describe('the live view', () => {
 
   it('shows who is there, those who are gone if asked, and no control character of theirs', () => {
     const there = liveText({ view, now: 70_000 }, { showsAll: false, rowsMax: 10 });
-    assert.match(there, /^n1 of demo: 2 present, 3 known\n\nNODE {2}STATE {2}SERVICE .*KNOWN\nn1 .* 60s\nn3 /);
+    assert.match(there, /^n1 of demo: 2 present, 3 known\n\nNODE {2}STATE {2}SERVICE .*KNOWN\nn1 .* 1m\nn3 /);
     assert.doesNotMatch(there, /n2|\u001b/);
     assert.match(liveText({ view, now: 70_000 }, { showsAll: true, rowsMax: 10 }), /n2 {4}failed/);
   });

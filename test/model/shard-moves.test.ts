@@ -10,6 +10,8 @@ import { type FakeMember, fakeMember, fakeShardMap, fakeView } from '../fake-nod
 class Follower {
   view: NodeView = fakeView({ id: 'n1', leader: 'n2' });
   readonly moves: ShardMoves = new ShardMoves(() => this.view, this.view);
+  /** Changing this moves every shard to the next owner in later maps. */
+  shift = 0;
   #version = 100;
 
   applyMap(owners: readonly string[], boot?: number): void {
@@ -18,7 +20,8 @@ class Follower {
     const rebooted = map.owners.map((owner) =>
       owner.node === 'n3' && boot ? { ...owner, boot: boot as Boot } : owner,
     );
-    this.moves.onEvent({ kind: 'shardMapChanged', map: { ...map, owners: rebooted } }, 0);
+    const ownerOf = map.ownerOf.map((owner) => (owner + this.shift) % owners.length);
+    this.moves.onEvent({ kind: 'shardMapChanged', map: { ...map, ownerOf, owners: rebooted } }, 0);
   }
 
   hearOfN3(given: Omit<FakeMember, 'name'>, isRemoved = false): void {
@@ -74,8 +77,17 @@ describe('the cause of a shard move', () => {
     node.applyMap(THREE);
     node.configure({});
     node.applyMap(THREE);
+    node.shift += 1;
     node.applyMap(THREE);
     assert.deepEqual(node.causes(), ['excluded n3', 'included n3', 'settingsChanged -', 'rebalanced -']);
+  });
+
+  it('is not reported for a map that moves nothing', () => {
+    const node = new Follower();
+    node.applyMap(THREE);
+    node.causes();
+    node.applyMap(THREE);
+    assert.deepEqual(node.causes(), []);
   });
 
   it('follows from the return of a node that gossip never missed', () => {

@@ -83,7 +83,7 @@ export function plainLines(grade: Grade, findings: readonly Finding[]): readonly
   const bad = findings.filter((finding) => finding.grade !== 'ok');
   // The performance data `voters` is the number of voters that can fail, so the summary always explains it.
   const voters = findings.find(({ name }) => name === 'voters');
-  const healthy = voters === undefined ? 'all is well' : `all is well; ${voters.text}`;
+  const healthy = voters === undefined ? 'healthy' : `healthy; ${voters.text}`;
   const summary = bad.length === 0 ? healthy : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');
   const numbers = findings.flatMap(({ name, value }) => (value === undefined ? [] : [`${name}=${value}`]));
   const lines = findings.map((finding) => `${finding.grade.toUpperCase().padEnd(8)} ${finding.name}: ${finding.text}`);

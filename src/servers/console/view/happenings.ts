@@ -103,7 +103,9 @@ function mapLines(old: ShardPicture | undefined, { map, members }: Picture): str
   if (moved === 0) return [];
   const bare = bareOwners(old, map);
   const isDrained = (node: string): boolean => members.some(({ name, tags }) => name === node && TAG_DRAINED in tags);
-  const [one, many] = bare.every(isDrained) ? ['was drained', 'were drained'] : ['serves none now', 'serve none now'];
+  const [one, many] = bare.every(isDrained)
+    ? ['was drained', 'were drained']
+    : ['no longer owns any', 'no longer own any'];
   const why = bare.length === 0 ? '' : `: ${bare.slice(0, MEMBERS_MAX).join(', ')} ${bare.length === 1 ? one : many}`;
   return [`${countText(moved)} ${moved === 1 ? 'shard has' : 'shards have'} a new owner${why}`];
 }

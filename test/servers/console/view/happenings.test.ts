@@ -27,7 +27,7 @@ describe('what happened between two pictures', () => {
 
   it('tells who has lost all its shards, before gossip knows that it is dead', () => {
     assert.deepEqual(linesAfter({ shardMap: fakeShardMap(['n1', 'n3'], 100, 50) }), [
-      '67 shards have a new owner: n2 serves none now',
+      '67 shards have a new owner: n2 no longer owns any',
     ]);
   });
 
