@@ -43,7 +43,7 @@ const words = wordsOf({
 async function main(): Promise<void> {
   const ms = words.minutes * 60_000;
   printHead(
-    `busy: ${words.voters} voters, ${availableParallelism()} processors each ${words.busy} % busy, ${words.minutes} min`,
+    `busy: ${words.voters} voters, ${availableParallelism()} CPUs each ${words.busy} % busy, ${words.minutes} min`,
   );
   const hogs = words.busy === 0 ? [] : Array.from({ length: availableParallelism() }, () => hog(ms + SETTLE_MS));
   try {
@@ -73,7 +73,7 @@ function report(nodes: readonly Funknode[], from: number): void {
     for (const { at, event, fields } of lines)
       if (at >= from && event === 'leaderLost')
         print(`  ${id} after ${Math.round((at - from) / 1_000)} s: ${String(fields['msg'])}`);
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
 }
 
 await inOwnNetwork(main);

@@ -44,12 +44,12 @@ async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
     (said.find(({ text }) => new RegExp(pattern).test(text))?.at ?? Number.POSITIVE_INFINITY) - killedAt;
   const down = `The previous leader, ${leader.id}, is down`;
   return [
-    ['says that it is down', msTo(down)],
+    ['reports that it is down', msTo(down)],
     [
-      'who leads, and how many may be lost',
+      'shows the new leader and the fault tolerance',
       msTo(`${down}: n\\d is now the leader. The cluster can tolerate the loss of 1 more`),
     ],
-    ['that its shards have new owners', msTo(`${leader.id} no longer owns any`)],
+    ['shows that its shards have new owners', msTo(`${leader.id} no longer owns any`)],
   ];
 }
 
@@ -61,8 +61,8 @@ async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
   const liveMs = Date.now() - killedAt;
   await page.getByText(/is down.* The cluster can tolerate the loss of 1 more/).waitFor();
   return [
-    ['is live at another node', liveMs],
-    ['says there that it is down', Date.now() - killedAt],
+    ['is connected to another node', liveMs],
+    ['reports there that it is down', Date.now() - killedAt],
   ];
 }
 

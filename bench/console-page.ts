@@ -39,7 +39,7 @@ async function main(): Promise<void> {
     await page.close();
   }
   printSpread('first paint', paints, 'ms');
-  printSpread('the verdict is painted', wholes, 'ms');
+  printSpread('the health summary is painted', wholes, 'ms');
   for (const view of ['members', '']) {
     const page = await open(browser, `${large.url}#/${view}`);
     await page.locator(view === '' ? 'canvas' : '.scroll').waitFor();
@@ -53,7 +53,7 @@ async function main(): Promise<void> {
     await page.close();
   }
   await browser.close();
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
 }
 
 /** Runs in the page. */

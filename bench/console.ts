@@ -45,7 +45,7 @@ async function costOf(node: Funknode): Promise<Cost> {
 
 async function main(): Promise<void> {
   printHead(
-    `console: ${words.pages} pages (${words.view}) at one of ${words.nodes} nodes, ${words.rounds} rounds of ${words.seconds} s without and with it`,
+    `console: ${words.pages} pages (${words.view}) on one of ${words.nodes} nodes, ${words.rounds} rounds of ${words.seconds} s with and without them`,
   );
   const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonMembers: words.nodes - 3 });
   // By their log lines: a question to the management port would load what the page may need, too.
@@ -70,7 +70,7 @@ async function main(): Promise<void> {
   for (const [name, unit, value] of COSTS) {
     printSpread(`${name} without a page`, without.map(value), unit, 2);
     const more = withPage.map((cost, round) => (value(cost) - value(without[round] as Cost)) / words.pages);
-    printSpread('more with each page', more, unit, 2);
+    printSpread('additional per page', more, unit, 2);
   }
   await endAll();
 }

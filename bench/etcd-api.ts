@@ -105,7 +105,7 @@ function median(all: readonly Figures[], pick: (one: Figures) => number): number
 
 await inOwnNetwork(async () => {
   printHead(
-    `etcd's API: values of ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s a cell, median of ${words.rounds} rounds, cpu is that of three nodes for a call`,
+    `etcd API: values of ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s per cell, median of ${words.rounds} rounds, cpu is the total of three nodes per call`,
   );
   const servers: KvServer[] = [];
   if (words.only === 'both' || words.only === 'etcd') servers.push(await startEtcd());

@@ -99,15 +99,15 @@ function report(recoveries: readonly Recovery[], never: number): void {
   const times = (of: keyof Recovery): number[] => recoveries.map((one) => Number(one[of])).filter(Number.isFinite);
   const fault = words.signal;
   if (words.victim === 'leader') printSpread(`${fault} -> all survivors know a new leader`, times('newLeaderMs'), 'ms');
-  printSpread(`${fault} -> survivors Operational, map without the dead`, times('operationalMs'), 'ms');
+  printSpread(`${fault} -> survivors Operational, map without the failed node`, times('operationalMs'), 'ms');
   const back = fault === 'SIGSTOP' ? 'SIGCONT' : 'started again';
-  printSpread(`${back} -> all Operational, map with it again`, times('returnMs'), 'ms');
+  printSpread(`${back} -> all Operational, map includes it again`, times('returnMs'), 'ms');
   const leases = recoveries.reduce((sum, one) => sum + one.leasesLost, 0);
   const { length: wavered } = recoveries.filter((one) => one.wavered);
   print(
     `never recovered: ${never} of ${words.trials}; leases that survivors lost: ${leases}; changed state again: ${wavered}`,
   );
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
   if (never > 0) process.exitCode = 1;
 }
 

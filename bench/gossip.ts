@@ -36,8 +36,8 @@ const words = wordsOf({
 const FORM_MS = Math.max(60_000, 4_000 * words.nodes);
 
 const FIGURES = {
-  joined: 'last started -> all see all (ms)',
-  spread: 'newcomer: first other sees it -> last other (ms)',
+  joined: 'last started -> all members see each other (ms)',
+  spread: 'new member: seen by the first -> seen by the last (ms)',
   first: 'SIGKILL -> first other notices (ms)',
   all: 'SIGKILL -> all others notice (ms)',
   cpu: 'idle: CPU of a member (% of one core)',
@@ -83,7 +83,7 @@ class Round {
 
   async #form(): Promise<void> {
     this.#members = [this.#start(1)];
-    await this.#when('the first has started', FORM_MS, () => this.#members[0]?.alive === 1);
+    await this.#when('the first member has started', FORM_MS, () => this.#members[0]?.alive === 1);
     for (let number = 2; number < words.nodes; number++) this.#members.push(this.#start(number));
     await this.#when('all but the last see each other', FORM_MS, () => this.#seeEachOther());
     await sleep(QUIET_MS);
@@ -94,7 +94,7 @@ class Round {
     const newcomer = this.#start(words.nodes);
     const { startedAt } = newcomer.program;
     this.#members.push(newcomer);
-    await this.#when('all see all', FORM_MS, () => this.#seeEachOther());
+    await this.#when('all members see each other', FORM_MS, () => this.#seeEachOther());
     const seenAt = others.map((other) => other.saw('joined', newcomer.name, startedAt) ?? Number.NaN);
     this.#note('joined', Math.max(...seenAt, newcomer.lastSight()) - startedAt);
     this.#note('spread', Math.max(...seenAt) - Math.min(...seenAt));
@@ -126,7 +126,11 @@ class Round {
     victim.program.signal('SIGKILL');
     const noticed = (): number[] =>
       others.map((other) => other.saw('failed', victim.name, killedAt)).filter((at) => at !== undefined);
-    await this.#when(`all notice the death of ${victim.name}`, FAIL_MS, () => noticed().length === others.length);
+    await this.#when(
+      `all members detect the failure of ${victim.name}`,
+      FAIL_MS,
+      () => noticed().length === others.length,
+    );
     this.#note('first', Math.min(...noticed()) - killedAt);
     this.#note('all', Math.max(...noticed()) - killedAt);
     await victim.program.ended;
@@ -156,7 +160,7 @@ class Round {
       });
       const sentAt = performance.now();
       await agents[from]?.call('event', { Name: name, Payload: 'x'.repeat(32), Coalesce: false });
-      await within(isHeard, TALK_MS, `${this.#side}: ${name} to be heard by all`);
+      await within(isHeard, TALK_MS, `${this.#side}: ${name} to reach all members`);
       const others = [...heard].filter(([index]) => index !== from).map(([, at]) => at - sentAt);
       this.#note('eventFirst', Math.min(...others));
       this.#note('eventAll', Math.max(...others));
@@ -199,7 +203,7 @@ class Round {
     program.signal('SIGCONT');
     await sleep(AFTER_PAUSE_MS + Math.random() * JITTER_MS);
     this.#note('paused', this.#failuresSince(from));
-    await this.#when('all see all after a pause', FORM_MS, () => this.#seeEachOther());
+    await this.#when('all members see each other after a pause', FORM_MS, () => this.#seeEachOther());
   }
 
   async #lose(percent: (typeof LOSSES)[number]): Promise<void> {
@@ -209,7 +213,7 @@ class Round {
     loseShare(0, GOSSIP_PORTS);
     const memberHours = ((performance.now() - from) * this.#members.length) / HOUR_MS;
     this.#note(`loss${percent}`, this.#failuresSince(from) / memberHours);
-    await this.#when('all see all after loss', FORM_MS, () => this.#seeEachOther());
+    await this.#when('all members see each other after packet loss', FORM_MS, () => this.#seeEachOther());
   }
 
   #failuresSince(from: number): number {
@@ -255,7 +259,7 @@ async function within(promise: Promise<void>, ms: number, what: string): Promise
 
 await inOwnNetwork(async () => {
   printHead(
-    `gossip: ${words.nodes} members, ${words.rounds} rounds by turns, ${words.kills} kills and ${words.seconds} s each`,
+    `gossip: ${words.nodes} members, ${words.rounds} alternating rounds, ${words.kills} kills and ${words.seconds} s each`,
   );
   const values = new Map<string, number[]>();
   const of = (side: Side, figure: Figure): number[] => values.get(`${side} ${figure}`) ?? [];
@@ -282,7 +286,7 @@ await inOwnNetwork(async () => {
     const [a, b] = [spreadOf(ours).median, spreadOf(theirs).median];
     print(`          ratio of medians ${b === 0 ? `${a} to 0` : (a / b).toFixed(3)}`);
   }
-  print(`false alarms while all lived: funknode ${falseAlarms.funknode}, serf ${falseAlarms.serf}`);
-  print(`queries that not all acknowledged: funknode ${incomplete.funknode}, serf ${incomplete.serf}`);
-  print(`# load at the end ${load()}`);
+  print(`false alarms while all members were alive: funknode ${falseAlarms.funknode}, serf ${falseAlarms.serf}`);
+  print(`queries that not all members acknowledged: funknode ${incomplete.funknode}, serf ${incomplete.serf}`);
+  print(`# load average at the end ${load()}`);
 });

@@ -79,7 +79,7 @@ async function main(): Promise<void> {
     const packets = (traffic.packets - trafficBefore.packets) / words.seconds / nodes.length;
     print(`on the wire, sent per node: ${bytes.toFixed(0)} bytes/s, ${packets.toFixed(1)} packets/s (all protocols)`);
   }
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
   await endAll();
 }
 

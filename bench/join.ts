@@ -77,11 +77,11 @@ await inOwnNetwork(async () => {
     if (one !== undefined) joined.push(one);
   }
   const times = (of: keyof Joined): number[] => joined.map((one) => one[of]);
-  printSpread('start of the process -> its first packet', times('firstPacketMs'), 'ms');
+  printSpread('process start -> its first packet', times('firstPacketMs'), 'ms');
   printSpread('first packet -> all others know it', times('knownMs'), 'ms');
   printSpread('first packet -> Operational, owns its shards', times('operationalMs'), 'ms');
   print(`failed: ${words.trials - joined.length} of ${words.trials}`);
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
   await endAll();
   if (joined.length < words.trials) process.exitCode = 1;
 });

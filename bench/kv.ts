@@ -155,7 +155,7 @@ function printFigures({ server, way, op, clients, spread }: Cell, figures: Figur
 
 await inOwnNetwork(async () => {
   printHead(
-    `keys: ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s a cell, ${words.rounds} rounds, cpu is leader/followers/generator for an operation`,
+    `keys: ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s per cell, ${words.rounds} rounds, cpu is leader/followers/generator per operation`,
   );
   const funknode = words.only === 'etcd' ? undefined : await startFunknodes();
   const etcd = words.only === 'funknode' ? undefined : await startEtcd();

@@ -164,7 +164,7 @@ async function settled(reader: ClusterReader, names: readonly string[]): Promise
 }
 
 async function main(): Promise<void> {
-  printHead(`requests: ${words.rate} a second over ${words.nodes} nodes, scene ${words.scene}`);
+  printHead(`requests: ${words.rate} per second over ${words.nodes} nodes, scenario ${words.scene}`);
   const names = Array.from({ length: words.nodes }, (_, at) => `n${at + 1}`);
   const services = new Map(names.map((name) => [name, new Service(name)]));
   const managements = await Promise.all([...services.values()].map((service) => service.ready));
@@ -174,7 +174,7 @@ async function main(): Promise<void> {
   await sleep(3_000);
   if (words.scene === 'leader') await killLeader(reader, services, map);
   else await restartAll(reader, services);
-  print(`# load at the end ${load()}`);
+  print(`# load average at the end ${load()}`);
   await reader.close();
   await endAll();
 }
@@ -203,19 +203,19 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
     met.filter(({ shard }) => isOfVictim(shard)),
   ];
   print(
-    `${victim} leads and owns ${moving.length} of the ${met.length} requests around its death; new map after ${(agreedAt - killedAt).toFixed(0)} ms`,
+    `${victim} is the leader and owns ${moving.length} of the ${met.length} requests around its failure; new map after ${(agreedAt - killedAt).toFixed(0)} ms`,
   );
   print(`moved from one survivor to another: ${wandered(before, after, victim)} shards`);
   printTimes(
     'before: all',
     samples.filter(({ at, tookMs }) => at + tookMs < killedAt),
   );
-  printTimes('death: shards that stay', staying);
-  printTimes('death: shards of the dead', moving);
+  printTimes('failure: unaffected shards', staying);
+  printTimes("failure: the failed node's shards", moving);
   const standstill = met.filter(({ at }) => at >= killedAt).map(({ at }) => Math.max(0, agreedAt - at));
-  printSpread('had everything stopped until the new map: all', standstill, 'ms', 1);
+  printSpread('if all requests had waited for the new map: all', standstill, 'ms', 1);
   const [calm, sent] = requests.retries;
-  print(`sent again: shards that stay ${JSON.stringify(calm)}, shards of the dead ${JSON.stringify(sent)}`);
+  print(`retried: unaffected shards ${JSON.stringify(calm)}, the failed node's shards ${JSON.stringify(sent)}`);
   printFailures(samples);
 }
 
@@ -248,8 +248,8 @@ async function restartAll(reader: ClusterReader, services: Map<string, Service>)
   await sleep(words.seconds * 1_000);
   requests.stop();
   await ended;
-  printSpread('stopped in order', stops, 'ms');
-  printSpread('started to its share of the map', returns, 'ms');
+  printSpread('stopped gracefully', stops, 'ms');
+  printSpread('from start to its share of the map', returns, 'ms');
   printTimes('all requests', requests.samples);
   print(`sent again: ${JSON.stringify(requests.retries[0])}`);
   printFailures(requests.samples);

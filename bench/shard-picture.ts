@@ -44,7 +44,7 @@ function play(): Step[] {
     const candidates = [...nodes].map((node) => ({ node: node as NodeId, boot: bootOf(node, i) }));
     const request = { shardCount: SHARDS, previous, pinned: new Set<number>(), candidates, promised: [], lastWorkerId };
     const plan = planShards(request);
-    if (plan === undefined) throw new Error('there is always somebody');
+    if (plan === undefined) throw new Error('there must be at least one node');
     lastWorkerId = Math.max(lastWorkerId, ...plan.owners.map(({ workerId }) => workerId));
     const moved = movedBetween(previous, plan);
     told.push({ title: titleOf(before, nodes, moved.size), plan, moved });

@@ -39,11 +39,11 @@ for (const [shardCount, nodes] of [
   [1_000, 9],
   [10_000, 50],
 ] as const) {
-  print(`\n${shardCount} shards, ${nodes} nodes, a map worn by 200 departures and returns`);
+  print(`\n${shardCount} shards, ${nodes} nodes, a map fragmented by 200 departures and returns`);
   printTable(measure(shardCount, nodes));
 }
 
-print('\nshard functions, 10,000 shards, one key after another of 1,000');
+print('\nshard functions, 10,000 shards, cycling through 1,000 keys');
 printTable(measureFunctions());
 
 function measureFunctions(): Row[] {
@@ -159,7 +159,7 @@ function plan(shardCount: number, of: readonly Candidate[], previous?: Plan, loa
     promised: [],
     lastWorkerId: 100,
   });
-  if (made === undefined) throw new Error('there is always somebody in this bench');
+  if (made === undefined) throw new Error('there must be at least one node');
   return made;
 }
 

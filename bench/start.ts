@@ -43,7 +43,7 @@ await inOwnNetwork(async () => {
     ['funknode --secure', [OWN, '--secure']],
     ...(beside === undefined ? [] : [[beside, [beside]] as const]),
   ]);
-  printHead(`start of a node: ${words.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
+  printHead(`node startup: ${words.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
   const uses = new Map<string, Use[]>([...programs.keys(), 'node alone'].map((name) => [name, []]));
   // Trial -1 fills the code cache, and is not counted.
   for (let trial = -1; trial < words.trials; trial++) {

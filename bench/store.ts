@@ -84,10 +84,10 @@ const before = process.memoryUsage();
 for (let from = 0; from < keys.length; from += 64) apply(keys.slice(from, from + 64).map(put));
 const after = process.memoryUsage();
 const held = after.arrayBuffers - before.arrayBuffers;
-print(`${'memory outside the heap of JavaScript'.padEnd(44)} ${(held / 2 ** 20).toFixed(0).padStart(10)} MiB`);
+print(`${'memory outside the JavaScript heap'.padEnd(44)} ${(held / 2 ** 20).toFixed(0).padStart(10)} MiB`);
 const together = 64;
 report(
-  `put, one of ${together} in an entry of the log`,
+  `put, one of ${together} in a log entry`,
   REQUESTS / together,
   () => apply(Array.from({ length: together }, () => put(anyKey()))),
   together,

@@ -86,7 +86,7 @@ async function compare(): Promise<void> {
       (all.reduce((sum, one) => sum + of(one), 0) / NODES).toFixed(1);
     print(
       `${thread.padEnd(6)}  start ${mean((one) => one.startMs)} ms  resident ${mean((one) => one.residentMb)} MB  ` +
-        `idle ${mean((one) => one.cpuPercent)} % of a processor  view() ${mean((one) => one.viewMicros)} us  ` +
+        `idle ${mean((one) => one.cpuPercent)} % of one core  view() ${mean((one) => one.viewMicros)} us  ` +
         `owns() ${mean((one) => one.ownsNanos)} ns  a call ${mean((one) => one.callMicros)} us`,
     );
   }

@@ -58,7 +58,7 @@ function callAll(client: LeanClient, messages: readonly Buffer[], clients: numbe
   });
 }
 
-printHead(`processor time of node and client for a call, median of ${words.rounds} rounds`);
+printHead(`CPU time of node and client per call, median of ${words.rounds} rounds`);
 secureData(join(scratch, 'secured'), 'secured', ours);
 const nodes = [await started('plain'), await started('secured')];
 for (const { name, path, messages } of OPS)

@@ -41,6 +41,6 @@ async function microseconds(): Promise<number[]> {
 }
 
 printHead('traces of routed requests');
-printSpread('no tracer', await microseconds(), 'µs for a request', 2);
+printSpread('no tracer', await microseconds(), 'µs per request', 2);
 using _spans = new RecordedSpans();
-printSpread('with a tracer', await microseconds(), 'µs for a request', 2);
+printSpread('with a tracer', await microseconds(), 'µs per request', 2);

@@ -85,7 +85,7 @@ function median(all: readonly Figures[], pick: (one: Figures) => number): number
 }
 
 await inOwnNetwork(async () => {
-  printHead(`unary calls, ${words.seconds} s a cell, median of ${words.rounds} rounds, cpu is the server's for a call`);
+  printHead(`unary calls, ${words.seconds} s per cell, median of ${words.rounds} rounds, cpu is the server's per call`);
   const services = await Promise.all(NAMES.map(start));
   for (const [clients, connections] of SHAPES) {
     const figures = NAMES.map((): Figures[] => []);

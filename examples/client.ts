@@ -33,7 +33,7 @@ function show(change: WatchChange): void {
       say(`notice: ${change.notice.kind} ${change.notice.text}`);
       return;
     case 'synced':
-      say('synced: that was the picture, from here on changes');
+      say('synced: the initial state is complete, and changes follow');
       return;
   }
 }

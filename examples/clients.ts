@@ -61,7 +61,7 @@ await a.start();
 const serverOfA = await serve(a);
 const gossip = a.view().endpoints.get('ep.serf');
 const management = a.view().endpoints.get('ep.clusterfunk.management');
-if (gossip === undefined || management === undefined) throw new Error('a started node has its endpoints');
+if (gossip === undefined || management === undefined) throw new Error('a started node must have this endpoint');
 
 // The client: it knows one address, and learns the others.
 await using reader = openClusterReader(formatEndpoint(management));
@@ -92,12 +92,12 @@ async function askAll(): Promise<Set<string>> {
   return owners;
 }
 
-say(`client: ${(await askAll()).size} nodes answered`);
+say(`client: ${(await askAll()).size} nodes responded`);
 // The watched node stops, and the client switches to the other one.
 await a.stop();
 serverOfA.close();
 serverOfA.closeAllConnections();
-say(`client: ${(await askAll()).size} node answers for all`);
+say(`client: ${(await askAll()).size} node serves all requests`);
 endObserving();
 await reader.close();
 await b.stop();

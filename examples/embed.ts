@@ -43,19 +43,19 @@ async function started(node: FunkNode, nodes: number): Promise<void> {
 function handle(node: FunkNode, shard: number): void {
   const ownership = node.owns(shard);
   if (ownership !== undefined) say(`${node.id}: serves shard ${shard}, token ${ownership.epoch}`);
-  else say(`${node.id}: shard ${shard} belongs to ${node.shards.ownerOf(shard) ?? 'nobody yet'}`);
+  else say(`${node.id}: shard ${shard} belongs to ${node.shards.ownerOf(shard) ?? 'no node yet'}`);
 }
 
 const a = new FunkNode(
   { ...common, nodeId: 'a', bootstrap: true },
   // Called when shards must be released; `owns` already returns undefined for them. Finish tasks under way, then resolve.
-  { onRelease: async (shards) => say(`a: lets go of ${shards.length} shards`) },
+  { onRelease: async (shards) => say(`a: releasing ${shards.length} shards`) },
 );
 await started(a, 1);
 handle(a, SHARD);
 
 const gossip = a.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node has a gossip endpoint');
+if (gossip === undefined) throw new Error('a started node must have this endpoint');
 const b = new FunkNode({ ...common, nodeId: 'b', join: formatEndpoint(gossip) });
 await started(b, 2);
 handle(a, SHARD);

@@ -55,7 +55,7 @@ class Service {
           this.#counters.set(shard, { epoch, value });
         }
         say(
-          `${this.name}: takes ${shards.length} shards under token ${epoch}, ${handedOver} with what was handed over`,
+          `${this.name}: acquired ${shards.length} shards with token ${epoch}, ${handedOver} of them with state from the previous owner`,
         );
       },
       onRelease: async (_shards, _deadlineMs, release) => {
@@ -65,7 +65,7 @@ class Service {
           if (counter !== undefined) release.handOver(shard, Buffer.from(String(counter.value)));
         }
         const to = new Set(release.shards.map((one) => one.to?.node ?? 'nobody'));
-        say(`${this.name}: lets ${release.shards.length} shards go to ${[...to].join(', ')}`);
+        say(`${this.name}: releasing ${release.shards.length} shards to ${[...to].join(', ')}`);
       },
     };
   }
@@ -106,7 +106,7 @@ await allServed([a]);
 say(`counted: ${countAll([a])}`);
 
 const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node has a gossip endpoint');
+if (gossip === undefined) throw new Error('a started node must have this endpoint');
 const b = new Service('b', { ...common, join: formatEndpoint(gossip) });
 await b.node.start();
 const hasHalf = b.node.streams.shardMaps.pipe(filter((map) => map.owners.length === 2));

@@ -14,7 +14,7 @@ async function work(what: string, signal: AbortSignal): Promise<void> {
 
 async function lock(): Promise<void> {
   await using lock = await shared.lock('invoice-17', { timeoutMs: 5_000 });
-  await work(`pay under token ${lock.token}`, lock.signal);
+  await work(`pay with fencing token ${lock.token}`, lock.signal);
 }
 
 async function semaphore(): Promise<void> {
@@ -29,9 +29,9 @@ async function readWriteLock(): Promise<void> {
 
 async function election(): Promise<void> {
   await using leadership = await shared.lead('shop', { value: 'http://10.0.0.1:8080' });
-  leadership.signal.addEventListener('abort', () => console.log('another one leads'));
+  leadership.signal.addEventListener('abort', () => console.log('lost leadership'));
   for await (const leader of shared.leaders('shop')) {
-    console.log(`${leader?.text ?? 'nobody'} leads`);
+    console.log(`${leader?.text ?? 'no one'} is the leader`);
     break;
   }
 }
@@ -39,7 +39,7 @@ async function election(): Promise<void> {
 async function singleton(): Promise<void> {
   const { promise: handled, resolve } = resolvable();
   async function handleNextMail(token: number, signal: AbortSignal): Promise<void> {
-    if (token > 0) await work('handle a mail', signal);
+    if (token > 0) await work('process an email', signal);
     resolve();
     await aborted(signal);
   }
@@ -52,12 +52,12 @@ async function singleton(): Promise<void> {
 
 async function once(): Promise<void> {
   const { ranHere } = await shared.once('migration-7', ({ token, signal }) => work(`migrate under ${token}`, signal));
-  console.log(ranHere ? 'migrated' : 'was migrated already');
+  console.log(ranHere ? 'migrated' : 'already migrated');
 }
 
 async function schedule(): Promise<void> {
   await using report = shared.schedule('report', '* * * * * *', async ({ at, missed, signal }) => {
-    await work(`send the report of ${at.toISOString()}`, signal);
+    await work(`send the report for ${at.toISOString()}`, signal);
     if (missed.length > 0) console.log(`${missed.length} reports were not sent`);
   });
   await new Promise((resolve) => setTimeout(resolve, 1_500));
@@ -67,7 +67,7 @@ async function schedule(): Promise<void> {
 async function ephemeralKey(): Promise<void> {
   await using key = await shared.ephemeral('workers/a', 'idle', {
     onLost: (error) => console.log(error.message),
-    onRestored: () => console.log('the key is back'),
+    onRestored: () => console.log('the key was restored'),
   });
   await key.set('busy');
 }
@@ -100,7 +100,7 @@ async function transaction(): Promise<void> {
 async function observer(): Promise<void> {
   const buying = setInterval(() => void transaction(), 200);
   for await (const change of shared.observe('stock/')) {
-    if (change.kind === 'list') console.log(`${change.entries.length} key at the start`);
+    if (change.kind === 'list') console.log(`${change.entries.length} key initially`);
     if (change.kind === 'put') console.log(`${change.entry.keyText} is ${change.entry.text}`);
     if (change.kind === 'put') break;
   }
@@ -146,7 +146,7 @@ async function barrier(): Promise<void> {
   const others = [1, 2].map(() => shared.barrier('load-test', 3));
   await shared.barrier('load-test', 3, { timeoutMs: 60_000 });
   await Promise.all(others);
-  console.log('three have come');
+  console.log('all three have arrived');
 }
 
 function resolvable(): { readonly promise: Promise<void>; readonly resolve: () => void } {

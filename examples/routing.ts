@@ -86,7 +86,7 @@ await a.start(1);
 await ask(a);
 
 const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node has a gossip endpoint');
+if (gossip === undefined) throw new Error('a started node must have this endpoint');
 const b = new CounterNode({ nodeId: 'b', join: formatEndpoint(gossip) });
 await b.start(2);
 await ask(a);

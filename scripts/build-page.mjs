@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib';
 export async function buildPage(root) {
   const esbuild = await import('esbuild').catch(() => undefined);
   if (esbuild === undefined) {
-    console.error('the console is not built: esbuild is not installed (npm ci)');
+    console.error('the console was not built, because esbuild is not installed: run npm ci');
     return false;
   }
   const [source, target] = ['src', 'dist/src'].map((folder) => join(root, folder, 'servers', 'console', 'page'));

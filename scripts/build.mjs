@@ -52,7 +52,7 @@ function compile(tsc, project) {
   const locked = spawnSync('flock', [join(dist, '.lock'), process.execPath, ...command], options);
   // Without the program `flock` nobody waits, which harms only those who build at the same moment.
   const { status, error } = locked.error?.code === 'ENOENT' ? spawnSync(process.execPath, command, options) : locked;
-  if (error !== undefined) console.error(`the compiler does not start: ${error.message}`);
+  if (error !== undefined) console.error(`failed to start the compiler: ${error.message}`);
   return status ?? 1;
 }
 
@@ -80,7 +80,7 @@ const tsc = findCompiler();
 if (tsc !== undefined) {
   if (!isBuilt()) await build(tsc);
 } else if (process.argv.includes('--if-possible')) {
-  console.error('funknode is not built: TypeScript is not installed. With it (npm ci), npm run build does so.');
+  console.error('funknode was not built, because TypeScript is not installed. Run npm ci, then npm run build.');
 } else {
   console.error('TypeScript is not installed: run npm ci');
   process.exitCode = 1;

@@ -184,7 +184,7 @@ function adapt(name, compiled, publicNames) {
 /** A program ends in a statement that awaits its main function, which CommonJS does not allow. */
 function withoutTopLevelAwait(code) {
   const at = /^(?:process\.exitCode = )?await main\(/m.exec(code)?.index;
-  if (at === undefined) throw new Error('a program that does not end in `await main(...)`');
+  if (at === undefined) throw new Error('a program must end with `await main(...)`');
   return `${code.slice(0, at)}void (async () => {\n${code.slice(at)}\n})();\n`;
 }
 
@@ -206,6 +206,6 @@ function withPackedWalWorker(code, packedWalWorker) {
 
 /** `cmd/bundle.ts` reads the digest in the first line. */
 function withDigest(name, code) {
-  if (/[^\x00-\x7f]/.test(code)) throw new Error(`${name}.cjs: V8 would keep two bytes for each character`);
+  if (/[^\x00-\x7f]/.test(code)) throw new Error(`${name}.cjs: V8 would store two bytes per character`);
   return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';${code}`;
 }

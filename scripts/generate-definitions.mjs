@@ -24,10 +24,13 @@ export function writeDefinitions(protoFolder, outDir) {
     root.resolvePath = (_origin, file) => resolve(protoFolder, file);
     root.loadSync(files);
     const json = JSON.stringify(root.toJSON(), undefined, 1);
-    return `/** As \`Root.fromJSON\` of protobufjs reads it. */\nexport const ${name}: object = ${json};`;
+    return `/** The definition in the format that \`Root.fromJSON\` of protobufjs reads. */\nexport const ${name}: object = ${json};`;
   };
   const write = (file, ...statements) =>
-    writeFileSync(join(outDir, file), `${['// Made from proto/ by `npm run gen`.', ...statements].join('\n\n')}\n`);
+    writeFileSync(
+      join(outDir, file),
+      `${['// Generated from proto/ by `npm run gen`.', ...statements].join('\n\n')}\n`,
+    );
   const files = FOLDERS.flatMap((folder) => readdirSync(join(protoFolder, folder)).map((name) => `${folder}/${name}`));
   const reflection = createRequire(import.meta.url).resolve(
     '@grpc/reflection/build/proto/grpc/reflection/v1/reflection.proto',

@@ -48,7 +48,7 @@ export function writeEtcdMessages(protoFolder, file) {
     return SCALARS[type.toUpperCase()] ?? (type.endsWith('-text') ? 'string' : 'number');
   };
 
-  const lines = ['// Made from proto/etcd by `npm run gen`.', ''];
+  const lines = ['// Generated from proto/etcd by `npm run gen`.', ''];
   for (const [name, { field: fields, empty }] of messages) {
     const members = fields.map((field) => {
       const type = written(typeOf(name, field));
@@ -70,7 +70,7 @@ export function writeEtcdMessages(protoFolder, file) {
     '',
   );
   lines.push(
-    '/** Of each message the fields by number: `number name type`; `*` stands for several, `?` for one of a group of which at most one is there. */',
+    '/** The fields of each message, as `number name type`. `*` marks a repeated field, and `?` a member of a oneof. */',
   );
   lines.push('export const FIELDS: Readonly<Record<keyof Messages, readonly string[]>> = {');
   for (const [name, { field: fields, empty }] of messages) {
@@ -85,11 +85,11 @@ export function writeEtcdMessages(protoFolder, file) {
   lines.push(
     '};',
     '',
-    '/** The names of the values, from 0 on. */',
+    '/** The value names of each enum, starting at 0. */',
     'export const ENUMS: Readonly<Record<string, readonly string[]>> = {',
   );
   for (const [name, { value: values }] of enums) {
-    if (values.some(({ number }, at) => number !== at)) throw new Error(`${name}: the values do not count from 0`);
+    if (values.some(({ number }, at) => number !== at)) throw new Error(`${name}: the values are not numbered from 0`);
     lines.push(`  ${QUOTE(name)}: [${values.map((value) => QUOTE(value.name)).join(', ')}],`);
   }
   lines.push('};', '', 'export interface Methods {');
@@ -98,7 +98,12 @@ export function writeEtcdMessages(protoFolder, file) {
     lines.push(
       `  readonly ${QUOTE(path)}: { readonly request: ${QUOTE(nameOf(requestType))}; readonly response: ${QUOTE(nameOf(responseType))} };`,
     );
-  lines.push('}', '', '/** `client` and `server` say who sends a stream of messages. */', 'export const METHODS: {');
+  lines.push(
+    '}',
+    '',
+    '/** `client` and `server` indicate which sides stream their messages. */',
+    'export const METHODS: {',
+  );
   lines.push(
     "  readonly [Path in keyof Methods]: Methods[Path] & { readonly streams: '' | 'server' | 'client server' };",
     '} = {',

@@ -28,7 +28,7 @@ function fetched(version) {
   places.push(join(modules, `node-${process.platform}-${process.arch}/bin/node`));
   const binary = status === 0 ? places.find((place) => existsSync(place)) : undefined;
   if (binary === undefined)
-    throw new Error(`npm did not bring node@${version} for ${process.platform}-${process.arch}`);
+    throw new Error(`npm did not install node@${version} for ${process.platform}-${process.arch}`);
   return binary;
 }
 
@@ -59,7 +59,7 @@ function areHistoriesEqual(binaries) {
   const isEqual = told.every((lines) => lines.length === 12 && lines.join() === told[0].join());
   const last = told[0].at(-1) ?? 'none';
   console.log(
-    `${binaries.length} versions tell ${isEqual ? 'the same' : 'DIFFERENT'} histories; the last of 12: ${last}`,
+    `${binaries.length} versions produced ${isEqual ? 'the same' : 'DIFFERENT'} distinct histories; the last of 12: ${last}`,
   );
   return isEqual;
 }

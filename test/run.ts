@@ -168,7 +168,7 @@ const slowest: readonly FileResult[] = results
   .toSorted((a, b) => b.processorSeconds - a.processorSeconds)
   .slice(0, SLOWEST);
 if (slowest.length > 1) {
-  console.log('\nmost processor time:');
+  console.log('\nmost CPU time:');
   for (const { file, processorSeconds } of slowest)
     console.log(`${processorSeconds.toFixed(1).padStart(7)} s  ${file.name}`);
 }
@@ -182,12 +182,12 @@ for (const [index, first] of results.entries()) {
 for (const result of results.filter(hasFailed)) await printFailures(result);
 for (const { file, processorSeconds } of results.filter(isTooSlow))
   console.log(
-    `\n! ${file.name} took ${processorSeconds.toFixed(1)} s of processor time, and \`npm test\` allows ${QUICK_FILE_SECONDS} s on a calm machine: give it smaller numbers for \`quick\` (test/budget.ts)`,
+    `\n! ${file.name} took ${processorSeconds.toFixed(1)} s of CPU time, but \`npm test\` allows ${QUICK_FILE_SECONDS} s on an idle machine: reduce its sizes for \`quick\` (test/budget.ts)`,
   );
 if (filters.length > 0)
   for (const part of ['proofs', 'real'] as const)
     if (matching.some((file) => file.part === part && !files.includes(file)))
-      console.log(`\nmore such files: npm run test:${part} -- ${filters.join(' ')}`);
+      console.log(`\nto run the other matching files: npm run test:${part} -- ${filters.join(' ')}`);
 console.log('');
 for (const what of COUNTS) console.log(`ℹ ${what} ${results.reduce((sum, { counts }) => sum + counts[what], 0)}`);
 console.log(`ℹ duration_ms ${(performance.now() - begun).toFixed(0)}`);

@@ -53,7 +53,7 @@ export class AgentRpc {
         await rpc.call('handshake', { Version: 1 });
         return rpc;
       }
-      if (performance.now() > deadline) throw new Error(`no agent RPC answers on port ${port}`);
+      if (performance.now() > deadline) throw new Error(`no agent RPC responds on port ${port}`);
       await sleep(AGAIN_MS);
     }
   }

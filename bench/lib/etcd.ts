@@ -33,7 +33,7 @@ export class Etcd {
       const at = leaderIn(ask(endpoints));
       if (at >= 0) return at;
     }
-    throw new Error('etcd has elected no leader');
+    throw new Error('etcd has not elected a leader');
   }
 }
 

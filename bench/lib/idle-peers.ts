@@ -14,7 +14,7 @@ const PUBLIC_HOST = '10.99.0.1';
 
 /** By name. clusterfunk takes part where `CLUSTERFUNK` names its demo server. */
 export async function startIdlePeers(): Promise<ReadonlyMap<string, readonly Program[]>> {
-  if (!isOwnNetwork) throw new Error('other programs run in a network of our own only, which needs root');
+  if (!isOwnNetwork) throw new Error('other programs run only in a private network namespace, which requires root');
   const etcd = new Etcd();
   await etcd.leader();
   const peers = new Map([
@@ -22,7 +22,7 @@ export async function startIdlePeers(): Promise<ReadonlyMap<string, readonly Pro
     ['Serf', await startSerf()],
   ]);
   const leader = await started([process.execPath, BARE, 'leader'], 'listening');
-  peers.set('heartbeats alone in Node.js', [
+  peers.set('only heartbeats, in Node.js', [
     leader,
     ...[1, 2].map(() => new Program([process.execPath, BARE], () => undefined)),
   ]);

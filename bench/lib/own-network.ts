@@ -14,7 +14,7 @@ export const isOwnNetwork: boolean = process.env[INSIDE] === '1';
 /** Runs `bench` in a network namespace of its own: this process starts itself again inside, and exits with the same code. */
 export async function inOwnNetwork(bench: () => Promise<void>): Promise<void> {
   if (isOwnNetwork || process.getuid?.() !== 0) {
-    if (!isOwnNetwork) print('not root: on the loopback of the machine, where others may be heard');
+    if (!isOwnNetwork) print("not root: using the machine's loopback interface, which may carry other traffic");
     await bench();
     return;
   }
@@ -46,7 +46,7 @@ export function loopbackTraffic(): Traffic {
  * are dropped on input: a drop on output would be reported to the sender, unlike real loss.
  */
 export function loseShare(percent: number, ports: { readonly first: number; readonly last: number }): void {
-  if (!isOwnNetwork) throw new Error('packets are lost in a network of our own only');
+  if (!isOwnNetwork) throw new Error('packet loss requires a private network namespace');
   execFileSync('nft', ['flush', 'ruleset']);
   if (percent === 0) return;
   const range = `${ports.first}-${ports.last}`;

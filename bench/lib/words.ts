@@ -23,7 +23,7 @@ export function wordsOf<W extends Wanted>(wanted: W): Given<W> {
     return Object.fromEntries(given) as Given<W>;
   } catch (error) {
     const known = Object.entries(wanted).map(([name, want]) => `--${name} ${shapeOf(want)}`);
-    process.stderr.write(`${(error as Error).message}\nthis bench takes: ${known.join(', ')}\n`);
+    process.stderr.write(`${(error as Error).message}\nthis benchmark accepts: ${known.join(', ')}\n`);
     return process.exit(2);
   }
 }
@@ -36,7 +36,7 @@ function valueOf(name: string, want: NumberWord | ChoiceWord, text: string | boo
   }
   const value = text === undefined ? want.fallback : Number(text);
   if (Number.isInteger(value) && value >= want.least && value <= want.most) return value;
-  throw new Error(`--${name} is a whole number from ${want.least} to ${want.most}`);
+  throw new Error(`--${name} must be a whole number from ${want.least} to ${want.most}`);
 }
 
 function shapeOf(want: NumberWord | ChoiceWord): string {

@@ -75,7 +75,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw noNode(local);
   // The first node found will usually do. If it does not answer, search for the full time.
-  for (const until of ['first', 'time is over'] as const) {
+  for (const until of ['first', 'timeout'] as const) {
     const { look } = await import('./mdns.ts');
     const clusterName = options.clusterName ?? DEFAULT_CLUSTER_NAME;
     const found = await look(options, { forMs: LOOK_MS, wanted: { clusterName }, until }).catch((error: unknown) => {
@@ -108,7 +108,7 @@ async function onThisMachine(options: GlobalOptions): Promise<ManagementClient |
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;
   const others = reasons.flatMap((reason) => (isOutside(reason) ? [reason.message] : []));
-  return others.length > 0 ? others.join(', ') : `no node answers at ${endpoints.map(formatEndpoint).join(' or ')}`;
+  return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 
 /** A node answers, and is not of the cluster that is meant. */
@@ -191,7 +191,7 @@ async function firstAnswering(
     if (refusal !== undefined) throw refusal;
     return undefined; // None answers.
   } finally {
-    aborter.abort(new Error('another node answered first'));
+    aborter.abort(new Error('another node responded first'));
   }
 }
 

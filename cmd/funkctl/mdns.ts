@@ -11,7 +11,7 @@ export interface Look {
   /** Management endpoints of one cluster, or all services. */
   readonly wanted: { readonly clusterName: string } | 'everything';
   /** `first`: end the search when something is found. */
-  readonly until: 'first' | 'time is over';
+  readonly until: 'first' | 'timeout';
 }
 
 /** Sorted by instance. Rejects only when mDNS works on none of the interfaces. */

@@ -299,7 +299,9 @@ export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir
       return { level: 'warn', text: leaseLostText(node?.view()) };
     case 'livenessChanged':
       return info(
-        event.alive ? `${event.node} answers liveness pings again` : `${event.node} does not answer liveness pings`,
+        event.alive
+          ? `${event.node} is responding to liveness pings again`
+          : `${event.node} is not responding to liveness pings`,
       );
     case 'keysChanged':
       return info(`${KEY_WORDS[event.operation]}; the keyring has ${event.keys} keys`);

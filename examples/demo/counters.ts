@@ -47,7 +47,7 @@ export class Counters {
   async #ask(session: string, write: object): Promise<Session> {
     const body = JSON.stringify(write);
     const answer = await fetch(`${this.#store}/${encodeURIComponent(session)}`, { method: 'POST', body });
-    if (!answer.ok) throw new Error(`the store refused: ${answer.status} ${await answer.text()}`);
+    if (!answer.ok) throw new Error(`the store rejected the write: ${answer.status} ${await answer.text()}`);
     return (await answer.json()) as Session;
   }
 }

@@ -103,16 +103,16 @@ try {
 
 async function play(running: Map<string, Service>): Promise<void> {
   const seconds = Number(values.seconds);
-  say('Three nodes start and look for each other by mDNS.');
+  say('Starting three nodes, which discover each other through mDNS.');
   await Promise.all([...running.values()].map((service) => service.ready()));
   const reader = openClusterReader([...running.values()].map(({ management }) => management));
   const first = await mapOf(reader, NAMES);
-  say(`They are one cluster: ${reader.leader} leads, ${first.shardCount} shards: ${shares(first)}.`);
+  say(`The cluster has formed: ${reader.leader} is the leader, ${first.shardCount} shards: ${shares(first)}.`);
   await anyNode(reader);
 
   const load = new Load(reader);
   say(
-    `\n${SESSIONS} sessions add to their counters, ${values.rate} times a second, over gRPC and HTTP, each at its owner.`,
+    `\n${SESSIONS} sessions increment their counters ${values.rate} times a second over gRPC and HTTP. Each request goes to the session's owner.`,
   );
   const line = new ProgressLine(3 * seconds * 1_000, () => ({ requests: load.samples.length, retries: load.retries }));
   const ended = load.run(SESSIONS, Number(values.rate));
@@ -121,13 +121,13 @@ async function play(running: Map<string, Service>): Promise<void> {
   const victim = reader.leader ?? NAMES[0];
   const killedAt = performance.now();
   running.get(victim)?.child.kill('SIGKILL');
-  line.say(`kill -9 ${victim}, which leads and owns a third of the shards`);
+  line.say(`kill -9 ${victim}, which is the leader and owns a third of the shards`);
   const second = await mapOf(
     reader,
     NAMES.filter((name) => name !== victim),
   );
   line.say(
-    `${Math.round(performance.now() - killedAt)} ms later ${reader.leader} leads, and the shards are shared anew: ${shares(second)}`,
+    `${Math.round(performance.now() - killedAt)} ms later, ${reader.leader} is the leader and the shards are reassigned: ${shares(second)}`,
   );
   await sleep(seconds * 1_000);
 
@@ -136,7 +136,7 @@ async function play(running: Map<string, Service>): Promise<void> {
   running.set(victim, back);
   await back.ready();
   const third = await mapOf(reader, NAMES);
-  line.say(`${victim} is back and has its share: ${shares(third)}`);
+  line.say(`${victim} has rejoined and received its share: ${shares(third)}`);
   await sleep(seconds * 1_000);
   load.stop();
   await ended;
@@ -147,7 +147,7 @@ async function play(running: Map<string, Service>): Promise<void> {
 
 /** Sends one request for the same session to each node: all forward it to the same owner. */
 async function anyNode(reader: ClusterReader): Promise<void> {
-  say('Any node takes any request and brings it to the owner of its session:');
+  say('Any node accepts any request and forwards it to the owner of the session:');
   let step = 0;
   for (const [node, { host, port }] of reader.endpoints('counter-http')) {
     step += 1;
@@ -176,9 +176,9 @@ function conclude(load: Load, { killedAt, returnedAt, lost, gained, victim }: St
   say(
     groupTable([
       { name: 'before', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
-      { name: `${victim} dies: shards that stay`, samples: unmoved },
+      { name: `${victim} dies: unaffected shards`, samples: unmoved },
       { name: `${victim} dies: shards it owned`, samples: death.filter(({ shard }) => lost.has(shard)) },
-      { name: `${victim} returns: shards that stay`, samples: coming.filter(({ shard }) => !gained.has(shard)) },
+      { name: `${victim} returns: unaffected shards`, samples: coming.filter(({ shard }) => !gained.has(shard)) },
       { name: `${victim} returns: shards it gets`, samples: coming.filter(({ shard }) => gained.has(shard)) },
     ]),
   );
@@ -191,10 +191,10 @@ function conclude(load: Load, { killedAt, returnedAt, lost, gained, victim }: St
     0,
   );
   say(
-    `Requests ${samples.length}, sent again ${load.retries}, failed ${failed.length}; for shards that stayed: failed ${failedUnmoved}.`,
+    `Requests ${samples.length}, retried ${load.retries}, failed ${failed.length}; for unaffected shards: failed ${failedUnmoved}.`,
   );
   say(
-    `Counted: ${sum} additions were acknowledged, the store holds ${stored}, and it refused ${store.refused} with a token that was no longer the newest.`,
+    `Result: ${sum} increments were acknowledged, the store holds ${stored}, and it rejected ${store.refused} with a stale fencing token.`,
   );
   for (const error of new Set(failed.slice(0, 5).map((sample) => sample.error))) say(`  ${error}`);
   if (failedUnmoved > 0 || sum !== stored) process.exitCode = 1;

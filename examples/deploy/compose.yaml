@@ -1,4 +1,5 @@
-# Three nodes and Prometheus, in a checkout: podman compose -f examples/deploy/compose.yaml up --build      (or docker compose)
+# Runs three nodes and Prometheus. Start it in a checkout, with podman or docker:
+# podman compose -f examples/deploy/compose.yaml up --build
 name: funknode
 
 x-node: &node
@@ -8,7 +9,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
   stop_grace_period: 30s
-  # Also after exit code 0, with which `funknode --signal-upgrade` ends a node.
+  # This also restarts the node after exit code 0, with which it exits on `funknode --signal-upgrade`.
   restart: unless-stopped
   healthcheck:
     test: [CMD-SHELL, 'wget -q -O /dev/null "http://$$(hostname -i):7950/readyz"']

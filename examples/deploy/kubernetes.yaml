@@ -1,4 +1,6 @@
-# Three voters: kubectl apply -f examples/deploy/kubernetes.yaml. Put the image of examples/deploy/Containerfile into your registry and name it below.
+# Runs three voters. Push the image built from examples/deploy/Containerfile to your registry, set its name below, and
+# run:
+# kubectl apply -f examples/deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +8,7 @@ metadata:
   labels: { app: membership }
 spec:
   clusterIP: None
-  # Nodes find each other by this name before they are ready.
+  # Nodes must be able to find each other through this service before they are ready.
   publishNotReadyAddresses: true
   selector: { app: membership }
   ports:
@@ -33,17 +35,17 @@ metadata:
 spec:
   serviceName: membership
   replicas: 3
-  # The first start needs all of them. Updates still go one by one, each after the one before is ready.
+  # The first start requires all pods. Updates still replace one pod at a time, each after the previous one is ready.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: membership } }
   template:
     metadata:
       labels: { app: membership }
     spec:
-      # A hand-over of shards and leadership takes seconds, the wait for the permit below half a minute.
+      # Handing over shards and leadership takes seconds, and the preStop hook waits up to 30 s for the restart permit.
       terminationGracePeriodSeconds: 75
       automountServiceAccountToken: false
-      # Variables of services could be read as settings.
+      # The environment variables of service links could be mistaken for settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -69,7 +71,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # Another one for each update of this StatefulSet, and for each `kubectl rollout restart`.
+            # This changes with each update of the StatefulSet, and with each `kubectl rollout restart`.
             - name: REVISION
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['controller-revision-hash']" } }
           ports:
@@ -90,9 +92,10 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # One node stops at a time, as long as all voters are there. The node stops without the permit, too.
+                # The permit lets one node stop at a time, while all voters are up. If it is not granted, the node still
+                # stops.
                 command: [funkctl, restart-permit, acquire, --wait, 30s]
-          # No CPU limit: a leader that is throttled for 190 ms loses its own lease.
+          # There is no CPU limit, because a leader that is throttled for 190 ms loses its own lease.
           resources:
             requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 512Mi }

@@ -1,4 +1,4 @@
-# Any node names all the others.
+# Any node can list all nodes of the cluster for service discovery.
 global: { scrape_interval: 15s }
 rule_files: [alerts.yaml]
 scrape_configs:

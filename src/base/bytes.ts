@@ -150,7 +150,7 @@ export class ByteWriter {
 
   /** A safe, non-negative integer in eight bytes. */
   u64(value: number): this {
-    assert(Number.isSafeInteger(value) && value >= 0, 'u64 takes a safe, non-negative integer');
+    assert(Number.isSafeInteger(value) && value >= 0, 'a u64 must be a non-negative safe integer');
     this.#reserve(8);
     this.#setU64(this.#size, value);
     this.#size += 8;
@@ -164,7 +164,7 @@ export class ByteWriter {
 
   /** LEB128, for safe non-negative integers. */
   varint(value: number): this {
-    assert(Number.isSafeInteger(value) && value >= 0, 'varint takes a safe, non-negative integer');
+    assert(Number.isSafeInteger(value) && value >= 0, 'a varint must be a non-negative safe integer');
     if (value < 0x80) return this.u8(value);
     let rest = value;
     while (rest >= 0x80) {
@@ -342,7 +342,7 @@ export class ByteReader {
 
   #take(count: number): number {
     if (count < 0 || count > this.left) {
-      throw new DecodeError(`needs ${count} bytes at ${this.#at}, has ${this.left}`);
+      throw new DecodeError(`expected ${count} bytes at offset ${this.#at}, but only ${this.left} are left`);
     }
     const at = this.#at;
     this.#at += count;

@@ -43,7 +43,7 @@ export class DeadlineHeap<Key> {
     slot.at = at;
     slot.order = this.#order;
     this.#up(position);
-    this.#down(present(this.#position.get(key), 'a heap key keeps its position'));
+    this.#down(present(this.#position.get(key), 'a heap key must record its own position'));
   }
 
   delete(key: Key): boolean {
@@ -56,7 +56,7 @@ export class DeadlineHeap<Key> {
     if (position < last) {
       const moved = this.#slot(position).key;
       this.#up(position);
-      this.#down(present(this.#position.get(moved), 'a heap key keeps its position'));
+      this.#down(present(this.#position.get(moved), 'a heap key must record its own position'));
     }
     return true;
   }
@@ -75,7 +75,7 @@ export class DeadlineHeap<Key> {
   }
 
   #slot(position: number): Slot<Key> {
-    return present(this.#heap[position], 'a heap position is inside the heap');
+    return present(this.#heap[position], 'a heap position must be within the heap');
   }
 
   #before(a: Slot<Key>, b: Slot<Key>): boolean {

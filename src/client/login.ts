@@ -20,8 +20,11 @@ export interface LoginOptions {
 }
 
 /**
- * A credential for the user whom `token` is for. The token is shown only to a node of the cluster that gave it. Store the credential with `storeCredential`,
- * and `funkctl` finds it. Rejects with NodeNotReachedError, WrongAuthorityError, CallRefusedError or InvalidEndpointError.
+ * Exchanges `token` for a credential of the token's user. The token is sent only to a node of the cluster that issued
+ * it. Pass the result to a client as `credentials`. To keep it, save it as JSON in a file that only you can read:
+ * `readCredential` loads that file, and `funkctl` finds it if it is a `.json` file in `~/.config/funkctl`.
+ *
+ * Rejects with NodeNotReachedError, WrongAuthorityError, CallRefusedError or InvalidEndpointError.
  */
 export async function logIn(
   endpoint: string | Endpoint,

@@ -1,4 +1,4 @@
-// Made from proto/etcd by `npm run gen`.
+// Generated from proto/etcd by `npm run gen`.
 
 export type AuthEnableRequest = Record<string, never>;
 
@@ -670,7 +670,7 @@ export interface Messages {
   readonly 'v3lockpb.UnlockResponse': UnlockResponse;
 }
 
-/** Of each message the fields by number: `number name type`; `*` stands for several, `?` for one of a group of which at most one is there. */
+/** The fields of each message, as `number name type`. `*` marks a repeated field, and `?` a member of a oneof. */
 export const FIELDS: Readonly<Record<keyof Messages, readonly string[]>> = {
   'etcdserverpb.AuthEnableRequest': [],
   'etcdserverpb.AuthEnableResponse': ['1 header etcdserverpb.ResponseHeader'],
@@ -783,7 +783,7 @@ export const FIELDS: Readonly<Record<keyof Messages, readonly string[]>> = {
   'v3lockpb.UnlockResponse': ['1 header etcdserverpb.ResponseHeader'],
 };
 
-/** The names of the values, from 0 on. */
+/** The value names of each enum, starting at 0. */
 export const ENUMS: Readonly<Record<string, readonly string[]>> = {
   'etcdserverpb.AlarmType': ['NONE', 'NOSPACE', 'CORRUPT'],
   'etcdserverpb.RangeRequest.SortOrder': ['NONE', 'ASCEND', 'DESCEND'],
@@ -848,7 +848,7 @@ export interface Methods {
   readonly '/v3lockpb.Lock/Unlock': { readonly request: 'v3lockpb.UnlockRequest'; readonly response: 'v3lockpb.UnlockResponse' };
 }
 
-/** `client` and `server` say who sends a stream of messages. */
+/** `client` and `server` indicate which sides stream their messages. */
 export const METHODS: {
   readonly [Path in keyof Methods]: Methods[Path] & { readonly streams: '' | 'server' | 'client server' };
 } = {

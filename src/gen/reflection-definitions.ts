@@ -1,6 +1,6 @@
-// Made from proto/ by `npm run gen`.
+// Generated from proto/ by `npm run gen`.
 
-/** As `Root.fromJSON` of protobufjs reads it. */
+/** The definition in the format that `Root.fromJSON` of protobufjs reads. */
 export const REFLECTION_DEFINITIONS: object = {
  "nested": {
   "grpc": {

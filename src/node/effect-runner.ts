@@ -137,7 +137,7 @@ export class EffectRunner implements Performer {
         this.#saveKeyring(effect);
         return;
       case 'etcd':
-        assert(etcd !== undefined, 'a core without an etcd asks none');
+        assert(etcd !== undefined, 'a core without an etcd backend must not send etcd requests');
         etcd.perform(effect.request);
         return;
       case 'stop':
@@ -177,7 +177,7 @@ export class EffectRunner implements Performer {
 
   #saveKeyring({ save, keys }: Extract<ClusterEffect, { kind: 'saveKeyring' }>): void {
     const { keyringFile } = this.#parts;
-    assert(keyringFile !== undefined, 'a core without a keyring file saves none');
+    assert(keyringFile !== undefined, 'a core without a keyring file must not save a keyring');
     // In order, so that the file ends with the last change.
     this.#savedKeyring = this.#savedKeyring
       .then(() => writeKeyringFile(keyringFile, keys))

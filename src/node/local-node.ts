@@ -243,7 +243,7 @@ export class LocalNode implements NodeRunner {
       this.#closers.push(async () => end());
     }
     await this.#serfAgent.discover(handle, listening.gossip(config), this.#logger('discovery'));
-    const access = present(this.#access, 'a running node has users');
+    const access = present(this.#access, 'a running node must have an access controller');
     secured?.run({ handle, loop, access, config: () => this.#config });
     this.#closers.push(checkApplication({ handle, config, beats: this.#beats, logger: this.#logger('application') }));
     if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints);
@@ -347,7 +347,7 @@ export class LocalNode implements NodeRunner {
   }
 
   async #serveManagement(handle: LocalNodeHandle): Promise<ManagementServer> {
-    const loop = present(this.#loop, 'a running node has a loop');
+    const loop = present(this.#loop, 'a running node must have a loop');
     const plain = await managementTls(this.#config, this.#logger('security'), this.#closers, this.#onReloadFailed);
     const management = await bindAny('management-endpoint', this.#config.endpoints.management, (endpoint) =>
       createManagementServer({
@@ -356,8 +356,8 @@ export class LocalNode implements NodeRunner {
         logger: this.#logger('management'),
         reportFailure: this.#failures.reporter('management'),
         admit: this.#connections.gate('management'),
-        store: present(this.#store, 'a running node has a store'),
-        access: present(this.#access, 'a running node has users'),
+        store: present(this.#store, 'a running node must have a store'),
+        access: present(this.#access, 'a running node must have an access controller'),
         history: this.#history,
         reload: this.#hooks.onReloadAsked,
         ...(this.#secured?.serverParts(loop) ?? plain),
@@ -374,7 +374,7 @@ export class LocalNode implements NodeRunner {
       config: this.#config,
       dataDir: this.dataDir,
       access: this.#access,
-      store: present(this.#store, 'a running node has a store'),
+      store: present(this.#store, 'a running node must have a store'),
       history: this.#history,
       identity: this.#secured?.identity,
       logger: this.#logger('http'),
@@ -396,7 +396,10 @@ export class LocalNode implements NodeRunner {
 
   /** The server for clients of etcd. */
   async #serveClients(handle: LocalNodeHandle): Promise<EtcdServer> {
-    const [store, access] = [present(this.#store, 'a running node has a store'), present(this.#access, 'and users')];
+    const [store, access] = [
+      present(this.#store, 'a running node must have a store'),
+      present(this.#access, 'a running node must have an access controller'),
+    ];
     const source = this.#metrics;
     const metrics = source && (() => source.render('text'));
     const [identity, admit] = [this.#secured?.identity, this.#connections.gate('etcd')];
@@ -432,7 +435,7 @@ export class LocalNode implements NodeRunner {
 
   async #discover(random: SystemRandom, nodeId: NodeId, endpoints: ReadonlyMap<string, Endpoint>): Promise<void> {
     const discovery = createNodeDiscovery({
-      handle: present(this.#handle, 'a running node has a handle'),
+      handle: present(this.#handle, 'a running node must have a handle'),
       nodeId,
       random,
       dataDir: this.dataDir,
@@ -464,7 +467,10 @@ export class LocalNode implements NodeRunner {
   }
 
   async #moveTo(to: HostInterface, handle: LocalNodeHandle, loop: NodeLoop): Promise<void> {
-    const [config, listening] = [standingOn(this.#config, to), present(this.#endpoints, 'a running node listens')];
+    const [config, listening] = [
+      standingOn(this.#config, to),
+      present(this.#endpoints, 'a running node must have listeners'),
+    ];
     await listening.moveTo(config);
     this.#config = config;
     const [gossip, endpoints] = [listening.gossip(config), listening.published(config)];

@@ -54,7 +54,7 @@ export class NodeEndpoints {
 
   /** The address at which others reach the node by gossip. */
   gossip(config: NodeConfig): Endpoint {
-    return present(this.published(config).get(TAG_EP_SERF), 'gossip is always open');
+    return present(this.published(config).get(TAG_EP_SERF), 'the gossip endpoint must always be open');
   }
 
   /** The published endpoints, by tag. */

@@ -111,7 +111,7 @@ export class NodeStore implements Store {
     for (let isRepeated = false; ; ) {
       const answer = await this.#attempt(loop, request, Math.min(ATTEMPT_MS, until - this.#timers.now()));
       if (answer.kind === 'done') {
-        assert(answer.result.kind === kind, 'a request has the kind of result that belongs to it');
+        assert(answer.result.kind === kind, 'the result must match the kind of the request');
         return { revision: answer.revision, result: answer.result as Done<Kind>['result'], isRepeated };
       }
       isRepeated ||= answer.kind === 'unknown';
@@ -119,7 +119,7 @@ export class NodeStore implements Store {
       const { message } = errorOfAnswer(answer);
       if (answer.kind === 'refused' && !TRANSIENT.includes(answer.code))
         throw isInDoubt
-          ? new OutcomeUnknownError(`one attempt had no answer, the next was refused: ${message}`)
+          ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)
           : new StoreRefusedError(message);
       if (loop.isStopped || this.#isClosed || this.#timers.now() + RETRY_MS >= until)
         throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no answer: ${message}`);
@@ -133,7 +133,7 @@ export class NodeStore implements Store {
     if (loop.isStopped) return { kind: 'refused', code: 'STOPPED', reason: 'the node has stopped' };
     if (loop.keysRefusal !== undefined) return { kind: 'refused', code: 'NOT_A_MEMBER', reason: loop.keysRefusal };
     return await new Promise((resolve) => {
-      const timer = this.#timers.after(limitMs, () => resolve({ kind: 'unknown', reason: 'no answer in time' }));
+      const timer = this.#timers.after(limitMs, () => resolve({ kind: 'unknown', reason: 'the request timed out' }));
       loop.askStore(request, (answer) => {
         timer.cancel();
         resolve(answer);

@@ -83,7 +83,7 @@ export class ScheduleControl {
     const now = this.#clock.wall + this.shiftMs;
     const at = this.times.next(now);
     if (at === Number.POSITIVE_INFINITY)
-      throw new InvalidArgumentError(`schedule "${this.name}" has no more planned times`);
+      throw new InvalidArgumentError(`schedule "${this.name}" has no more scheduled runs`);
     const started: StartedRun[] = [];
     const listener = (run: StartedRun): void => void (run.at.getTime() >= at && started.push(run));
     this.#listeners.add(listener);

@@ -45,7 +45,7 @@ describe('funkctl keys', () => {
     };
     const silent = await again(['-e', cluster.leader.address, 'keys', 'install', 'AA==', '--json']);
     const missing =
-      'funkctl: 2 of 3 nodes answered; no answer from n2. Repeat this command when all nodes are back, and keep the old key until then\n';
+      'funkctl: 2 of 3 nodes responded; no response from n2. Repeat this command when all nodes are back, and keep the old key until then\n';
     assert.deepEqual([silent.code, silent.err], [1, missing]);
     assert.equal(JSON.parse(silent.out).responses, 2);
     answers.gossip = async () => ({ kind: 'refused', reason: 'the key is not base64' });

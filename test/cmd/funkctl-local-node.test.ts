@@ -43,7 +43,7 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     assert.match(
       silent.err,
       new RegExp(
-        `no node answers at 127\\.0\\.0\\.1:7948 or ${CARD}, and mDNS .*; set --endpoint .* management address`,
+        `no node responds at 127\\.0\\.0\\.1:7948 or ${CARD}, and mDNS .*; set --endpoint .* management address`,
       ),
     );
   });

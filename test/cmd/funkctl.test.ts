@@ -248,7 +248,7 @@ describe('funkctl: steering', () => {
   it('joins addresses', async () => {
     await using cluster = await clusterOfTwo();
     const { code, out } = await run(['-e', cluster.leader.address, 'join', '10.9.9.9:7946', '10.9.9.8']);
-    assert.deepEqual([code, out], [0, '2 of 2 addresses answered\n']);
+    assert.deepEqual([code, out], [0, '2 of 2 addresses responded\n']);
     cluster.leader.handle.answers.join = ({ addresses: [address] }) => {
       if (address?.host === '10.9.9.9') return 1;
       throw new JoinFailedError(`${address?.host}:7946: connect ECONNREFUSED`);
@@ -257,7 +257,7 @@ describe('funkctl: steering', () => {
       again(['-e', cluster.leader.address, 'join', ...addresses]);
     const refused = '10.9.9.8:7946: connect ECONNREFUSED';
     const some = await join('10.9.9.9', '10.9.9.8');
-    assert.deepEqual(some, { code: 0, out: '1 of 2 addresses answered\n', err: `${refused}\n` });
+    assert.deepEqual(some, { code: 0, out: '1 of 2 addresses responded\n', err: `${refused}\n` });
     assert.deepEqual(await join('10.9.9.8'), { code: 1, out: '', err: `funkctl: ${refused}\n` });
     const before = cluster.leader.handle.calls.length;
     const wrong = await join('10.9.9.9', '10.9.9.8:0');

@@ -38,7 +38,7 @@ const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
   'examples/recipes.ts': { args: '10.0.0.1:2379' },
   'examples/demo/demo.ts': {
     args: '--rate 60 --seconds 4',
-    prints: [/^Counted: (\d+) additions were acknowledged, the store holds \1\b/mu],
+    prints: [/^Result: (\d+) increments were acknowledged, the store holds \1\b/mu],
     isSelfContained: true,
     only: {
       placement: 'embedded',

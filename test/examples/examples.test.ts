@@ -69,7 +69,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     // The last word on the shard is its new owner's, under a token of its own.
     const tokens = [...program.out.matchAll(/^(\w): serves shard 4711, token (\d+)$/gm)];
     assert.equal(tokens.at(-1)?.[1], 'b', report);
-    assert.ok(lines.includes('a: lets go of 5000 shards'), report);
+    assert.ok(lines.includes('a: releasing 5000 shards'), report);
     assert.ok(lines.includes('done'), report);
   });
 
@@ -81,8 +81,8 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     const counted = [...program.out.matchAll(/^counted: (.*)$/gm)].map((match) => match[1]);
     assert.deepEqual([counted[0], counted[2]], ['a1 a1 a1 a1 a1 a1 a1 a1', 'b3 b3 b3 b3 b3 b3 b3 b3'], report);
     assert.match(counted[1] ?? '', /^(?:[ab]2 ?){8}$/, report);
-    assert.match(program.out, /^a: lets 4 shards go to b$/m);
-    assert.match(program.out, /^b: takes 4 shards under token \d+, 4 with what was handed over$/m);
+    assert.match(program.out, /^a: releasing 4 shards to b$/m);
+    assert.match(program.out, /^b: acquired 4 shards with token \d+, 4 of them with state from the previous owner$/m);
   });
 
   it('routing: any node takes any request, and its owner answers', async () => {
@@ -137,9 +137,9 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
     const lines = program.out.trimEnd().split('\n');
-    for (const line of ['client: a serves ep.web', 'client: ep.web of b added', 'client: 2 nodes answered'])
+    for (const line of ['client: a serves ep.web', 'client: ep.web of b added', 'client: 2 nodes responded'])
       assert.ok(lines.includes(line), report);
-    assert.ok(lines.includes('client: 1 node answers for all'), report);
+    assert.ok(lines.includes('client: 1 node serves all requests'), report);
     assert.equal(lines.filter((line) => line.endsWith(' is served by b')).length > 6, true, report);
     assert.equal(lines.at(-1), 'done', report);
   });

@@ -33,7 +33,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
   async function adviceOf(options: NodeOptions): Promise<string> {
     const node = await start(options);
     const until = performance.now() + 60_000;
-    const isEarly = / no response yet| closed before an answer came/;
+    const isEarly = / no response yet| connection closed without a response/;
     while (node.view().waiting === undefined || isEarly.test(node.view().waiting?.advice ?? '')) {
       assert.ok(performance.now() < until, 'it never said what it waits for');
       await new Promise((resolve) => setTimeout(resolve, 50));

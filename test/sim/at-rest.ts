@@ -25,17 +25,17 @@ function leftIn(simulation: Simulation, machine: Machine, process: SimulatedProc
   const stats = process.cluster.stats();
   const { exchanges, held } = simulation.streams.openOf(process);
   const counts: readonly (readonly [string, number])[] = [
-    ['requests that are not answered', process.openRequests],
-    ['gossip streams that are open', exchanges],
-    ['gossip streams beyond those to its two neighbours', Math.max(0, held - 2)],
-    ['requests to the coordination state that wait', stats.kv.waiting],
+    ['unanswered requests', process.openRequests],
+    ['open gossip streams', exchanges],
+    ['gossip streams other than those to its two neighbors', Math.max(0, held - 2)],
+    ['pending key-value requests', stats.kv.waiting],
     // A node that is alone has nobody to tell it.
-    ['news of members to gossip', simulation.running().length > 1 ? stats.swim.broadcastsQueued : 0],
+    ['member updates to gossip', simulation.running().length > 1 ? stats.swim.broadcastsQueued : 0],
     ['intents to gossip', stats.serf.intentsQueued],
     ['events to gossip', stats.serf.eventsQueued],
     ['queries to gossip', stats.serf.queriesQueued],
-    ['entries that are not applied', lagOf(stats)],
-    ['entries beyond what snapshots leave', tooLong(process, machine)],
+    ['unapplied entries', lagOf(stats)],
+    ['entries that snapshots should have compacted', tooLong(process, machine)],
   ];
   const [what, count] = counts.find(([, left]) => left > 0) ?? [];
   return what === undefined ? undefined : `${count} ${what}`;

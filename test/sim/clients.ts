@@ -113,7 +113,7 @@ export class Clients {
     for (const [key, operations] of partition(this.#history, (input) => input.key)) {
       const verdict = checkLinearizable(REGISTER, operations, SEARCH_STEPS_MAX);
       if (verdict.kind === 'illegal')
-        throw new Violation(`LIN: the history of ${key} has no order: ${describeIllegal(operations, verdict)}`);
+        throw new Violation(`LIN: the history of ${key} is not linearizable: ${describeIllegal(operations, verdict)}`);
       if (verdict.kind === 'undecided') undecided += 1;
     }
     const unknown = [...this.#unknown.values()].reduce((sum, count) => sum + count, 0);
@@ -229,7 +229,7 @@ export class Clients {
     if (output === undefined || output === EMPTY_REGISTER) return;
     this.#lastRead.set(input.key, output);
     if (this.#written.get(input.key)?.has(output) !== true)
-      throw new Violation(`LIN: client ${client} was told ${output} of ${input.key}, which nobody wrote`);
+      throw new Violation(`LIN: client ${client} read ${output} from ${input.key}, which no client wrote`);
   }
 
   #later(delayMs: number, act: () => void): void {

@@ -276,7 +276,7 @@ export class DiskDirectory implements Directory {
   #refusalOf(error: unknown): string {
     if (!(error instanceof DamagedLogError)) throw error;
     if (!this.#isRotten)
-      throw new Violation(`I-26: ${this.#host.nodeId} refuses what no fault has touched: ${error.message}`);
+      throw new Violation(`I-26: ${this.#host.nodeId} rejects data that no fault has damaged: ${error.message}`);
     return error.message;
   }
 
@@ -338,7 +338,8 @@ export class DiskDirectory implements Directory {
       beginAside(this.#disk, FOLDER, this.#asideName(), abandonedClusters);
       this.durable.apply(operation.effect, operation.freshDataId);
       const { member } = this.#openLog(operation.freshDataId);
-      if (dataIdOf(member) !== operation.freshDataId) throw new Violation(`${member} was to begin anew`);
+      if (dataIdOf(member) !== operation.freshDataId)
+        throw new Violation(`${member} should have started with an empty directory`);
     } catch (error) {
       if (!(error instanceof DiskFailedError)) throw error;
       this.#onReply({ kind: 'failed', failure: failureOf(error) });
@@ -412,7 +413,7 @@ export class DiskDirectory implements Directory {
 
   #take(id: number): Asked {
     const at = this.#asked.findIndex((asked) => asked.id === id);
-    if (at < 0) throw new Violation(`the log of ${this.#host.nodeId} answers request ${id} again`);
+    if (at < 0) throw new Violation(`the log of ${this.#host.nodeId} replied to request ${id} twice`);
     return this.#asked.splice(at, 1)[0] as Asked;
   }
 

@@ -28,13 +28,13 @@ function anotherLeads(simulation: Simulation, before: Machine, withinMs: number)
   const lacks = (): string | undefined =>
     simulation.running().some((one) => one !== before && simulation.view(one)?.role === 'Leader')
       ? undefined
-      : 'nobody else leads';
+      : 'no other node is the leader';
   return mustBecome(simulation, 'another leader', lacks, withinMs);
 }
 
 export const ETCD_STORIES: readonly Scenario[] = [
   {
-    name: 'etcd: C-22: a leader that etcd does not hear stops serving before another can lead',
+    name: 'etcd: C-22: a leader that cannot reach etcd stops serving before another node can take over',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
@@ -43,7 +43,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
       const stopped = simulation.runUntil(() => !serves(simulation, leader), STRETCHED_MS, 1);
       if (stopped === undefined) throw new Violation(`it still serves after ${STRETCHED_MS} ms`);
       const early = simulation.running().find((one) => one !== leader && simulation.view(one)?.role === 'Leader');
-      if (early !== undefined) throw new Violation(`${early.nodeId} leads before it has stopped`);
+      if (early !== undefined) throw new Violation(`${early.nodeId} became the leader before the old leader stopped`);
       const took = stopped + anotherLeads(simulation, leader, STRETCHED_MS + ELECTION_MS - stopped);
       simulation.etcd.end();
       whole(simulation, 'its return', 10_000);
@@ -51,14 +51,14 @@ export const ETCD_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'etcd: C-22: answers that come late do not lengthen a leadership',
+    name: 'etcd: C-22: late responses do not extend leadership',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
       const leader = leaderOf(simulation);
       simulation.etcd.slowDown(leader.number, 1_500);
       simulation.run(5_000);
-      if (simulation.leader() !== leader) throw new Violation('it has lost its leadership though etcd heard it');
+      if (simulation.leader() !== leader) throw new Violation('it lost leadership although etcd received its requests');
       simulation.etcd.cutOff(leader.number);
       const took = anotherLeads(simulation, leader, STRETCHED_MS + ELECTION_MS);
       // What still comes to the old one is of before.
@@ -69,7 +69,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'etcd: one that takes half a second for an answer gets a leader all the same',
+    name: 'etcd: a leader is elected even if etcd takes half a second to respond',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       for (const machine of simulation.machines) {
@@ -80,7 +80,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'etcd: a node that an operator has removed does not come to lead',
+    name: 'etcd: a node that an operator has removed does not become the leader',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
@@ -91,14 +91,14 @@ export const ETCD_STORIES: readonly Scenario[] = [
       simulation.run(3_000);
       simulation.crash(leader, 'killed');
       const took = anotherLeads(simulation, leader, STRETCHED_MS + 2 * ELECTION_MS);
-      if (simulation.leader() !== stays) throw new Violation('the removed node leads');
+      if (simulation.leader() !== stays) throw new Violation('the removed node is the leader');
       simulation.run(4_000);
-      if (serves(simulation, removed)) throw new Violation('the removed node serves');
+      if (serves(simulation, removed)) throw new Violation('the removed node serves shards');
       return took;
     },
   },
   {
-    name: 'etcd: a leader that is killed has a successor when its lease has run out',
+    name: 'etcd: a killed leader is replaced when its lease expires',
     options: { voters: 3, nonVoters: 1, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
@@ -112,7 +112,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'etcd: a leader that stands still past its lease has lost its leadership when it wakes',
+    name: 'etcd: a leader that is paused beyond its lease is no longer the leader when it resumes',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
@@ -120,19 +120,19 @@ export const ETCD_STORIES: readonly Scenario[] = [
       leader.process?.pause(STRETCHED_MS + 2_000, 'stopped');
       const took = anotherLeads(simulation, leader, STRETCHED_MS + ELECTION_MS);
       simulation.run(STRETCHED_MS + 2_500 - took);
-      if (simulation.view(leader)?.role === 'Leader') throw new Violation('it still takes itself for the leader');
+      if (simulation.view(leader)?.role === 'Leader') throw new Violation('it still considers itself the leader');
       whole(simulation, 'its return', 10_000);
       return took;
     },
   },
   {
-    name: 'etcd: a leader that stops in order is followed at once',
+    name: 'etcd: a leader that stops gracefully is replaced immediately',
     options: { voters: 3, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
       const leader = leaderOf(simulation);
       simulation.leave(leader, (outcome) => {
-        if (outcome?.kind !== 'done') throw new Violation('it could not leave in order');
+        if (outcome?.kind !== 'done') throw new Violation('it could not leave gracefully');
       });
       const took = anotherLeads(simulation, leader, 3_000);
       whole(simulation, 'going on', 3_000);
@@ -140,7 +140,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'etcd: while it is away nobody serves for longer than the leases, and all serve again with it',
+    name: 'etcd: during an outage no node serves beyond its lease, and all nodes serve again afterwards',
     options: { voters: 2, nonVoters: 1, hasEtcd: true },
     play: (simulation) => {
       form(simulation);
@@ -148,18 +148,18 @@ export const ETCD_STORIES: readonly Scenario[] = [
       simulation.etcd.stop();
       const isIdle = (): boolean => !simulation.machines.some((machine) => serves(simulation, machine));
       const stopped = simulation.runUntil(isIdle, STRETCHED_MS + simulation.options.leaseMs * 1.05, 1);
-      if (stopped === undefined) throw new Violation('somebody serves though nothing can be agreed on');
+      if (stopped === undefined) throw new Violation('a node serves shards although nothing can be committed');
       simulation.run(10_000);
-      if (!isIdle()) throw new Violation('somebody serves again though nothing can be agreed on');
+      if (!isIdle()) throw new Violation('a node resumed serving although nothing can be committed');
       simulation.etcd.end();
       const took = whole(simulation, 'its return', 10_000);
       if (simulation.view(leaderOf(simulation))?.shardMap?.version !== version)
-        throw new Violation('shards moved although nobody had gone');
+        throw new Violation('shards moved although no node had left');
       return took;
     },
   },
   {
-    name: 'etcd: all nodes stop and start again: it is the same cluster, its keys are there, and its log stays short',
+    name: 'etcd: a full restart keeps the cluster and its keys, and the log stays short',
     options: { voters: 3, hasEtcd: true, snapshots: { entries: 5, trailing: 0 } },
     play: (simulation) => {
       form(simulation);
@@ -168,9 +168,9 @@ export const ETCD_STORIES: readonly Scenario[] = [
       simulation.run(STRETCHED_MS);
       for (const machine of simulation.machines) simulation.start(machine);
       const took = whole(simulation, 'its return', 10_000);
-      if (leaderOf(simulation).process?.cluster.clusterId !== before) throw new Violation('it is another cluster');
+      if (leaderOf(simulation).process?.cluster.clusterId !== before) throw new Violation('it is a different cluster');
       const keys = simulation.etcd.keyCount;
-      if (keys > 20) throw new Violation(`${keys} keys lie in etcd`);
+      if (keys > 20) throw new Violation(`etcd holds ${keys} keys`);
       return took;
     },
   },

@@ -15,12 +15,12 @@ export function missing(simulation: Simulation, leniency?: 'gossip may lag'): st
   const idle = views.find((view) => view.state !== 'Operational');
   if (idle !== undefined) return `${idle.id} is ${idle.state}`;
   const stranger = views.find((view) => view.clusterId !== first.clusterId);
-  if (stranger !== undefined) return `${stranger.id} is of another cluster than ${first.id}`;
+  if (stranger !== undefined) return `${stranger.id} belongs to a different cluster than ${first.id}`;
   const leaders = views.filter((view) => view.role === 'Leader');
   if (leaders.length !== 1) return `${leaders.length} nodes lead`;
   const leader = leaders[0] as NodeView;
   const unled = views.find((view) => view.leader !== leader.id);
-  if (unled !== undefined) return `${unled.id} takes ${unled.leader} for the leader`;
+  if (unled !== undefined) return `${unled.id} considers ${unled.leader} the leader`;
   return missingInMaps(views, leader) ?? (leniency === undefined ? missingInGossip(views) : undefined);
 }
 
@@ -38,7 +38,7 @@ function missingInMaps(views: readonly NodeView[], leader: NodeView): string | u
   const map = leader.shardMap;
   if (map === undefined) return 'there is no map';
   const other = views.find((view) => view.shardMap?.committedAt !== map.committedAt);
-  if (other !== undefined) return `${other.id} has another map`;
+  if (other !== undefined) return `${other.id} has a different map`;
   const owners = new Set(map.owners.map((owner) => `${owner.node}#${owner.boot}`));
   const absent = views.find((view) => view.kind !== 'non-member' && !owners.has(`${view.id}#${view.boot}`));
   if (absent !== undefined) return `${absent.id} is not in the map`;
@@ -54,14 +54,14 @@ export function missingVoters(simulation: Simulation): string | undefined {
   const { voters } = (simulation.view(leader) as NodeView).configuration;
   const running = simulation.running().filter(({ kind }) => kind === 'voter');
   const absent = voters.find((voter) => !running.some(({ process }) => process?.cluster.self === voter));
-  if (absent !== undefined) return `the voter ${absent} does not run`;
+  if (absent !== undefined) return `the voter ${absent} is not running`;
   const reachable = Math.min(simulation.options.votersWanted, running.length);
   const wanted = reachable % 2 === 1 ? reachable : reachable - 1;
   if (voters.length < wanted || (voters.length % 2 === 0 && voters.length > simulation.options.votersMin))
     return `${voters.length} voters of ${wanted}`;
   // An entry that only the leader has written may be lost with it.
   const behind = running.find((machine) => simulation.view(machine)?.configuration.voters.length !== voters.length);
-  return behind === undefined ? undefined : `${behind.nodeId} has not heard of all voters`;
+  return behind === undefined ? undefined : `${behind.nodeId} does not know all voters`;
 }
 
 /** Those whom the newest configuration on its disk names. */

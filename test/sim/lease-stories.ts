@@ -3,7 +3,7 @@ import { followerOf, form, leaderOf, type Scenario, split, whole } from './scena
 
 export const LEASE_STORIES: readonly Scenario[] = [
   {
-    name: 'a leader that slept while another was elected grants nothing to the one who still hears it',
+    name: 'a leader that was paused while another was elected grants no lease to a node that still follows it',
     options: { voters: 5 },
     play: (simulation) => {
       form(simulation);

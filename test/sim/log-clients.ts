@@ -138,7 +138,7 @@ export class LogClients {
     for (const [key, operations] of partition(this.#history, (input) => input.key)) {
       const verdict = checkLinearizable(REGISTER, operations, SEARCH_STEPS_MAX);
       if (verdict.kind === 'illegal')
-        throw new Violation(`LOG: the history of ${key} has no order: ${describeIllegal(operations, verdict)}`);
+        throw new Violation(`LOG: the history of ${key} is not linearizable: ${describeIllegal(operations, verdict)}`);
       if (verdict.kind === 'undecided') undecided += 1;
     }
     const unknown = this.#keys.reduce((sum, key) => sum + key.uncertain, 0);
@@ -202,7 +202,7 @@ export class LogClients {
       return true;
     }
     if (reply.code !== 'SESSION_EXPIRED')
-      throw new Violation(`I-23: client ${client.number} is refused request ${client.seq}: ${reply.reason}`);
+      throw new Violation(`I-23: client ${client.number} had request ${client.seq} rejected: ${reply.reason}`);
     client.session = undefined;
     this.#giveUp(call);
     return true;
@@ -294,7 +294,8 @@ function mutationOf(
 function outputOf(input: RegisterInput, { result }: Extract<KvReply, { kind: 'done' }>): number {
   if (input.kind === 'write') return input.value;
   if (result.kind === 'range') return valueIn(result);
-  if (input.kind !== 'exchange' || result.kind !== 'txn') throw new Violation('an answer to something else');
+  if (input.kind !== 'exchange' || result.kind !== 'txn')
+    throw new Violation('the response does not match the request');
   const [found] = result.results;
   return result.succeeded || found?.kind !== 'range' ? input.expected : valueIn(found);
 }
@@ -303,9 +304,11 @@ function outputOf(input: RegisterInput, { result }: Extract<KvReply, { kind: 'do
 function checkWrites({ name, acknowledged, uncertain }: Key, result: KvResult): void {
   const version = result.kind === 'range' ? (result.kvs[0]?.version ?? 0) : 0;
   if (version < acknowledged)
-    throw new Violation(`LOG: of ${acknowledged} writes of ${name} that were answered, ${version} are there`);
+    throw new Violation(`LOG: of ${acknowledged} acknowledged writes of ${name}, only ${version} are present`);
   if (version > acknowledged + uncertain)
-    throw new Violation(`I-23: ${version} writes of ${name} took effect, and ${acknowledged + uncertain} can have`);
+    throw new Violation(
+      `I-23: ${version} writes of ${name} took effect, but at most ${acknowledged + uncertain} could have`,
+    );
 }
 
 function valueIn({ kvs }: Extract<KvResult, { kind: 'range' }>): number {

@@ -82,7 +82,7 @@ interface Smaller {
 function makeSmaller(seed: number, { overrides, to, print }: Smaller): number {
   const shrunk = shrink(seed, overrides);
   if (shrunk === undefined) {
-    print(`seed ${seed} breaks no promise`);
+    print(`seed ${seed} violates no invariant`);
     return 0;
   }
   const { report, runs } = shrunk;
@@ -101,7 +101,7 @@ function makeSmaller(seed: number, { overrides, to, print }: Smaller): number {
 }
 
 function keep(report: RunReport, path: string): void {
-  const about = `seed ${report.seed}: ${report.failure?.split('\n')[0] ?? 'no promise is broken'}`;
+  const about = `seed ${report.seed}: ${report.failure?.split('\n')[0] ?? 'no invariant is violated'}`;
   writeFileSync(path, scheduleText(scheduleOf(report, about)));
 }
 

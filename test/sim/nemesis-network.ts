@@ -46,7 +46,7 @@ export class PartitionNemesis {
     }
     this.#after(chance.between(200, 8_000), () => {
       this.#simulation.network.heal();
-      this.#simulation.note('the network is whole');
+      this.#simulation.note('the network is healed');
     });
   }
 

@@ -250,7 +250,7 @@ export class Nemesis {
     if (!this.#mayLoseDisks(machine, this.#atlas.size) || !machine.directory.rot(chance)) return;
     this.#losses = 'rot';
     this.#simulation.trace.count('badSector');
-    this.#simulation.note(`a sector of ${machine.nodeId} has gone bad`);
+    this.#simulation.note(`a disk sector of ${machine.nodeId} is corrupted`);
     if (chance.isHit(0.3)) return;
     const how = chance.isHit(0.5) ? 'killed' : 'poweredOff';
     this.#after(chance.between(10, 4_000), () => this.#crash(machine, how, chance));

@@ -9,14 +9,14 @@ interface OldBug extends Change {
 
 export const OLD_BUGS: readonly OldBug[] = [
   {
-    name: 'seed 296: whom an operator asks for keeps learners from their vote when there is no room for one more',
+    name: 'seed 296: a node that an operator adds blocks the promotion of learners when the learner limit is reached',
     file: 'src/core/cluster/voters/autopilot-plan.js',
     rule: 'if (!isLearner && learners.length < LEARNERS_MAX)',
     broken: 'if (!isLearner)',
     foundBy: /^readmissions: /,
   },
   {
-    name: 'seed 100198: who asks for a removed voter does not take the removal back',
+    name: 'seed 100198: adding a removed voter does not cancel its removal',
     file: 'src/core/cluster/voters/autopilot.js',
     rule: 'if (isVoter && !(peer !== undefined && replica.state.isExcluded(peer.member))) {',
     broken: 'if (isVoter) {',

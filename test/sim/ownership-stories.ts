@@ -51,7 +51,7 @@ function agree(simulation: Simulation, resize: ShardResize, hasCome: (map: Shard
     const map = leader === undefined ? undefined : simulation.view(leader)?.shardMap;
     if (map !== undefined && hasCome(map)) return undefined;
     if (leader !== undefined) simulation.request(leader, { kind: 'configureShards', change: { resize } });
-    return 'the number of shards is what it was';
+    return 'the number of shards has not changed';
   };
   mustBecome(simulation, `the change "${resize.kind}"`, lacks, 20_000);
 }
@@ -85,7 +85,7 @@ function mend(simulation: Simulation): void {
 
 export const OWNERSHIP_STORIES: readonly Scenario[] = [
   {
-    name: 'the only voter leaves just after the other one was killed on its way out and came back: it hands over all the same',
+    name: 'the only voter hands over when it leaves, even just after the other node was killed while leaving and restarted',
     options: { voters: 2 },
     play: (simulation) => {
       form(simulation);
@@ -93,7 +93,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       const other = simulation.machines.find((machine) => machine !== leader) as Machine;
       simulation.leave(other);
       const isDropped = (): string | undefined =>
-        simulation.view(leader)?.configuration.learners.length === 0 ? undefined : 'it is a learner still';
+        simulation.view(leader)?.configuration.learners.length === 0 ? undefined : 'it is still a learner';
       mustBecome(simulation, 'being dropped', isDropped, 5_000);
       simulation.crash(other, 'killed');
       simulation.start(other);
@@ -101,7 +101,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       const isKnown = (): string | undefined =>
         simulation.view(leader)?.members.find(({ name }) => name === other.nodeId)?.status === 'alive'
           ? undefined
-          : 'its return is not known';
+          : 'its restart has not been noticed';
       mustBecome(simulation, 'its return', isKnown, 5_000);
       let left = '';
       simulation.leave(leader, (outcome) => {
@@ -109,7 +109,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       });
       const took = mustBecome(simulation, 'leaving', () => (left === 'done' ? undefined : left), 10_000);
       if (votersOnDisk(leader).map(nodeIdOf).includes(leader.nodeId))
-        throw new Violation('it has taken its vote with it');
+        throw new Violation('it left without handing over its vote');
       whole(simulation, 'the other one alone', 10_000);
       return took;
     },
@@ -121,7 +121,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
     ] as const
   ).map(
     ([survivor, limitMs]): Scenario => ({
-      name: `C-16: of 2 voters one dies: the other, its ${survivor}, stops within its lease, and both serve when it is back`,
+      name: `C-16: when one of 2 voters dies, the other, its ${survivor}, stops within its lease, and both serve after it returns`,
       options: { voters: 2, votersWanted: 1 },
       play: (simulation) => {
         form(simulation);
@@ -139,7 +139,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
     }),
   ),
   {
-    name: 'C-18: a leader cannot be removed; deposed, it serves again with its first grant, and goes when its shards have gone',
+    name: 'C-18: a leader cannot be removed; after stepping down it serves from its first grant, and is removed once its shards have moved',
     options: { voters: 4, votersWanted: 3 },
     play: (simulation) => {
       form(simulation);
@@ -150,7 +150,7 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
         answer = outcome.kind === 'refused' ? outcome.code : outcome.kind;
       });
       mustServe(simulation, simulation.machines, 200);
-      if (answer !== 'REFUSED') throw new Violation(`the removal of a leader was answered with ${answer || 'nothing'}`);
+      if (answer !== 'REFUSED') throw new Violation(`the request to remove the leader returned ${answer || 'nothing'}`);
       simulation.request(leader, { kind: 'stepDown' });
       const isDeposed = (): boolean => simulation.leader() !== undefined && simulation.leader() !== leader;
       const stopped = simulation.runUntil(() => shardsOf(simulation, leader) === 0, 200, 1);
@@ -165,12 +165,12 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       simulation.request(leaderOf(simulation), { kind: 'removeNode', node: leader.nodeId });
       mustServe(simulation, others, 3_000);
       const voters = simulation.view(leaderOf(simulation))?.configuration.voters ?? [];
-      if (voters.some((voter) => voter === leader.process?.cluster.self)) throw new Violation('it is a voter still');
+      if (voters.some((voter) => voter === leader.process?.cluster.self)) throw new Violation('it is still a voter');
       return took;
     },
   },
   {
-    name: 'C-19: a voter is cut off from the leader, its non-voters are not: they find another, and nobody else stops',
+    name: 'C-19: when only a voter is cut off from the leader, its non-voters switch to another voter and no other node stops',
     options: { voters: 3, nonVoters: 4 },
     play: (simulation) => {
       form(simulation);
@@ -179,13 +179,13 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       simulation.network.cut(cutOff.number, leader.number, ['gossip', 'peer']);
       const others = simulation.machines.filter((machine) => machine !== cutOff);
       mustServe(simulation, others, 4_000);
-      if (shardsOf(simulation, cutOff) > 0) throw new Violation('who hears no leader serves');
+      if (shardsOf(simulation, cutOff) > 0) throw new Violation('a node serves without contact with the leader');
       simulation.network.heal();
       return whole(simulation, 'healing', 8_000);
     },
   },
   {
-    name: 'with a restart grace all stop and return one after the other, the leader too, and no shard changes its node',
+    name: 'with a restart grace period, all nodes including the leader restart one at a time and no shard moves',
     options: { voters: 3, nonVoters: 1, restartGraceMs: 20_000 },
     play: (simulation) => {
       form(simulation);
@@ -198,17 +198,17 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
         const lacks = (): string | undefined => (hasLeft ? undefined : 'it is still there');
         mustBecome(simulation, 'leaving', lacks, 21_000);
         mustServe(simulation, others, 3_000);
-        if (ownersByShard(simulation) !== before) throw new Violation('a shard went to another node meanwhile');
+        if (ownersByShard(simulation) !== before) throw new Violation('a shard moved to another node in the meantime');
         simulation.start(machine);
         whole(simulation, 'its return', 10_000);
         mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);
-        if (ownersByShard(simulation) !== before) throw new Violation('a shard went to another node');
+        if (ownersByShard(simulation) !== before) throw new Violation('a shard moved to another node');
       }
       return simulation.now - start;
     },
   },
   {
-    name: 'another number of shards comes, is taken back and comes again, while nodes die, sleep, are cut off and hand over',
+    name: 'a resize is started, aborted and started again while nodes die, pause, are cut off and hand over',
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       form(simulation);

@@ -65,7 +65,9 @@ function employ(worker: ChildProcess, run: ParallelRun, nextSeeds: () => readonl
       else worker.send({ seeds, ...run.settings } satisfies SeedJob);
     };
     worker.on('error', reject);
-    worker.on('exit', (code) => reject(new Error(`a worker ended with ${code} among the seeds ${seeds.join(' ')}`)));
+    worker.on('exit', (code) =>
+      reject(new Error(`a worker exited with ${code} while running the seeds ${seeds.join(' ')}`)),
+    );
     worker.on('message', (message: SeedReport | 'done') => {
       if (message === 'done') giveMore();
       else run.onReport(message);

@@ -29,7 +29,7 @@ export interface PlantedBug extends Change {
 
 const RAFT_BUGS: readonly PlantedBug[] = [
   {
-    name: 'P-1: a promise leaves before it is durable',
+    name: 'P-1: a message is sent before the state that it promises is durable',
     by: 'raft',
     file: 'src/core/raft/outbox.js',
     rule: 'if (queue === undefined)',
@@ -38,17 +38,17 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 10,
   },
   {
-    name: 'P-7: a short append truncates what it does not mention',
+    name: 'P-7: a short append truncates the entries after it',
     by: 'raft',
     file: 'src/core/raft/follower.js',
     rule: 'const commit = Math.min(message.commit, end);',
     broken:
       'const commit = Math.min(message.commit, end); if (end < state.log.lastIndex) truncateFrom(state, end + 1);',
-    foundBy: /I-4|I-13|I-14|I-5|I-27|durable on this node|what waits for a write/,
+    foundBy: /I-4|I-13|I-14|I-5|I-27|durable on this node|may wait for a write/,
     seeds: 500,
   },
   {
-    name: 'P-15: an older answer takes back what a peer has confirmed',
+    name: "P-15: a stale response lowers a peer's match index",
     by: 'raft',
     file: 'src/core/raft/progress.js',
     rule: 'if (match <= this.match)',
@@ -57,7 +57,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 100,
   },
   {
-    name: '10.4 step 2: a snapshot takes the place of a log that holds all of it',
+    name: '10.4 step 2: a snapshot replaces a log that already contains all of its entries',
     by: 'schedule',
     play: 'unheardFollower',
     file: 'src/core/raft/snapshot.js',
@@ -76,7 +76,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-25: a leader counts itself before its disk does',
+    name: 'P-25: a leader counts its own entries before they are durable',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'member === this.#state.self ? this.#selfMatch',
@@ -85,7 +85,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 50,
   },
   {
-    name: 'P-19: an answer confirms whatever round is newest',
+    name: 'P-19: any response confirms the newest round',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'Math.max(peer.echoedRound, message.readSeq)',
@@ -94,7 +94,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 1_000,
   },
   {
-    name: 'P-48: reads are served without a round',
+    name: 'P-48: reads are served without a confirmation round',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'this.#reads.begin(this.rounds.newest + 1);',
@@ -112,7 +112,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-13: no stickiness to a live leader',
+    name: 'P-13: voters do not stick to a live leader',
     by: 'raft',
     file: 'src/core/raft/state.js',
     rule: "return this.role.kind === 'leader' || this.clock",
@@ -121,7 +121,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 1_000,
   },
   {
-    name: 'O-4: the leader lease goes on after the word to campaign has left',
+    name: 'O-4: the leader lease continues after the successor was told to campaign',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: ' || this.transfer.hasSentTimeoutNow',
@@ -130,7 +130,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 1_000,
   },
   {
-    name: '9.2: the outgoing half of a joint configuration is not asked',
+    name: '9.2: the outgoing voters of a joint configuration are ignored',
     by: 'raft',
     file: 'src/core/raft/quorum.js',
     rule: 'if (!isJoint(configuration))',
@@ -139,7 +139,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 2_000,
   },
   {
-    name: '9.2 rule 4: nobody leaves a joint configuration',
+    name: '9.2 rule 4: a joint configuration is never left',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'if (!isJoint(configuration) || !isCommitted || this.transfer.isUnderWay)',
@@ -148,7 +148,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 200,
   },
   {
-    name: 'P-72: the lease counts without the margin for clock rates',
+    name: 'P-72: the lease has no margin for clock drift',
     by: 'raft',
     file: 'src/core/raft/config.js',
     rule: '(config.electionMs * (1 - config.clockDrift)) / (1 + config.clockDrift)',
@@ -157,7 +157,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 1_000,
   },
   {
-    name: 'P-1: a vote is not durable when it is given',
+    name: 'P-1: a vote is granted before it is durable',
     by: 'raft',
     file: 'src/core/raft/voting.js',
     rule: "state.sendDurably(from, {\n        kind: 'voteResp',",
@@ -166,7 +166,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'P-4: a vote is asked for before the own log is durable',
+    name: 'P-4: a candidate requests votes before its log is durable',
     by: 'raft',
     file: 'src/core/raft/candidate.js',
     rule: "state.sendDurably(voter, { kind: 'voteReq'",
@@ -175,7 +175,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'a second vote in one term',
+    name: 'a node votes twice in one term',
     by: 'raft',
     file: 'src/core/raft/voting.js',
     rule: 'if (state.vote !== null && state.vote !== from)',
@@ -184,7 +184,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-10: logs are compared by their index alone',
+    name: 'P-10: logs are compared only by index',
     by: 'raft',
     file: 'src/core/raft/log.js',
     rule: 'return other.term > own.term || (other.term === own.term && other.index >= own.index);',
@@ -212,7 +212,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-45: learners count for a majority',
+    name: 'P-45: learners count towards a majority',
     by: 'raft',
     file: 'src/core/raft/quorum.js',
     rule: 'const incoming = majorityValue(configuration.voters, reached);',
@@ -221,7 +221,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-71: a voter that has just started is not careful',
+    name: 'P-71: a voter that has just started skips its waiting period',
     by: 'schedule',
     play: 'forgottenLeader',
     file: 'src/core/raft/state.js',
@@ -231,7 +231,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'P-73: a transfer that was given up can still be obeyed',
+    name: 'P-73: an abandoned leadership transfer can still take effect',
     by: 'leases',
     file: 'src/core/raft/voting.js',
     rule: 'return cancelledTransfer.term !== transfer.term || transfer.seq > cancelledTransfer.seq;',
@@ -241,7 +241,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     isRare: true,
   },
   {
-    name: 'P-74: stickiness asked for a newer term alone',
+    name: 'P-74: leader stickiness applies only to newer terms',
     by: 'schedule',
     play: 'equalTerm',
     file: 'src/core/raft/voting.js',
@@ -251,7 +251,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 200,
   },
   {
-    name: 'P-5: a vote of an older candidacy counts',
+    name: 'P-5: a vote from an earlier campaign is counted',
     by: 'raft',
     file: 'src/core/raft/raft.js',
     rule: 'if (message.term < state.term) {',
@@ -261,7 +261,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: '9.2 rule 2: a change of members before the one before it is committed',
+    name: '9.2 rule 2: a membership change starts before the previous one is committed',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'if (latest.index > state.commitIndex || this.#change !== undefined)',
@@ -270,7 +270,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'P-32: a change of members before the leader has committed in its term',
+    name: 'P-32: a membership change starts before the leader has committed in its term',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: "if (!this.isReady)\n            return state.refuse(requestId, 'NOT_READY', 'the leader",
@@ -288,7 +288,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 500,
   },
   {
-    name: 'the leader lease counts from the answers',
+    name: 'the leader lease starts when the responses arrive',
     by: 'raft',
     file: 'src/core/raft/leader.js',
     rule: 'round === Number.POSITIVE_INFINITY ? this.#state.clock.now',
@@ -297,7 +297,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     seeds: 200,
   },
   {
-    name: '10.4: a snapshot older than what is committed is installed',
+    name: '10.4: a snapshot older than the commit index is installed',
     by: 'raft',
     file: 'src/core/raft/snapshot.js',
     rule: 'if (meta.lastLog.index <= state.commitIndex)',
@@ -307,7 +307,7 @@ const RAFT_BUGS: readonly PlantedBug[] = [
     isRare: true,
   },
   {
-    name: 'an overwritten entry is not taken off the disk',
+    name: 'an overwritten entry is not removed from the disk',
     by: 'raft',
     file: 'src/core/raft/follower.js',
     rule: 'state.outbox.markTruncated(index);',
@@ -319,14 +319,14 @@ const RAFT_BUGS: readonly PlantedBug[] = [
 
 const OWNERSHIP: readonly PlantedBug[] = [
   {
-    name: 'O-1: losers go on serving while a map is pending',
+    name: 'O-1: old owners keep serving while a map is pending',
     rule: 'byActive && byPending !== false',
     broken: 'byActive',
     foundBy: /SO-1|LIN|O-1/,
     seeds: 50,
   },
   {
-    name: 'O-2: a lease counts from the receipt of its grant',
+    name: 'O-2: a lease starts when its grant is received',
     rule: '(grant) => grant.sentAt',
     broken: '(grant) => grant.receivedAt',
     foundBy: /SO-1|LIN/,
@@ -334,14 +334,14 @@ const OWNERSHIP: readonly PlantedBug[] = [
     isRare: true as const,
   },
   {
-    name: 'O-7: winners start when a map is proposed',
+    name: 'O-7: new owners start serving when a map is proposed',
     rule: 'byActive && byPending !== false',
     broken: 'byPending ?? byActive',
     foundBy: /SO-1|LIN|O-1/,
     seeds: 100,
   },
   {
-    name: 'O-14: a new leader waits for nobody',
+    name: 'O-14: a new leader does not wait for old leases to expire',
     rule: 'Math.max(times.electedAt, times.recordedAt ?? Number.NEGATIVE_INFINITY)',
     broken: '(times.recordedAt ?? Number.NEGATIVE_INFINITY)',
     foundBy: /SO-1|LIN/,
@@ -349,7 +349,7 @@ const OWNERSHIP: readonly PlantedBug[] = [
     isRare: true as const,
   },
   {
-    name: 'O-17: any acknowledgement of a release will do',
+    name: 'O-17: any acknowledgement of a release is accepted',
     rule: 'released === version',
     broken: 'released > 0',
     foundBy: /SO-1|LIN/,
@@ -369,7 +369,7 @@ const NODE_BUGS: readonly PlantedBug[] = [
     seeds: 50,
   },
   {
-    name: 'a fencing token stays when its shard moves',
+    name: 'a fencing token does not change when its shard moves',
     by: 'node',
     file: 'src/core/sharding/map-state.js',
     rule: 'const epochs = new Float64Array(slots).fill(index);',
@@ -380,7 +380,7 @@ const NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'O-9: a leader grants without its own lease',
     by: 'story',
-    play: 'a leader that slept',
+    play: 'a leader that was paused',
     file: 'src/core/sharding/rules.js',
     rule: ' && leader.holdsLease',
     broken: '',
@@ -388,7 +388,7 @@ const NODE_BUGS: readonly PlantedBug[] = [
     seeds: 100,
   },
   {
-    name: 'P-52: a store does not look at tokens',
+    name: 'P-52: a store does not check fencing tokens',
     by: 'node',
     file: 'test/sim/guarded-store.js',
     rule: 'before it was opened`);\n        if (token < cell.token)',
@@ -409,7 +409,7 @@ const NODE_BUGS: readonly PlantedBug[] = [
     isRare: true,
   },
   {
-    name: 'a client takes a write that nobody answered for one that failed',
+    name: 'a client treats an unanswered write as failed',
     by: 'node',
     file: 'test/sim/clients.js',
     rule: "if (operation !== undefined && operation.input.kind !== 'read') {",

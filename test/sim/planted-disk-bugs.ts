@@ -24,5 +24,5 @@ export const DISK_BUGS: readonly PlantedBug[] = [
   onDisks('the name of a snapshot', /I-25|I-26/),
   onDisks('a snapshot has its name', /I-25|I-26/),
   onDisks('segments go before', /I-25|I-26/),
-  onDisks('P-18', /no entry is of a later term|I-25: .* vote null/),
+  onDisks('P-18', /an entry's term must not exceed|I-25: .* vote null/),
 ];

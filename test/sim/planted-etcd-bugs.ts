@@ -5,9 +5,9 @@ const HARMED = { hasEtcd: true, voters: 4, clients: 3 } as const;
 
 export const ETCD_BUGS: readonly PlantedBug[] = [
   {
-    name: 'C-22: the leadership key counts from the answer',
+    name: "C-22: the leadership key's lease starts when the response arrives",
     by: 'story',
-    play: 'etcd: C-22: answers that come late',
+    play: 'etcd: C-22: late responses',
     file: 'src/core/etcd-backend/leader-election.js',
     rule: 'const until = sentAt + ',
     broken: 'const until = now + ',
@@ -15,7 +15,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     seeds: 5,
   },
   {
-    name: 'C-22: a leader that etcd does not hear goes on',
+    name: 'C-22: a leader that cannot reach etcd keeps leading',
     by: 'node',
     file: 'src/core/etcd-backend/leader-election.js',
     rule: 'return this.#until;',
@@ -25,7 +25,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     seeds: 40,
   },
   {
-    name: 'C-22: what a leader writes is not guarded',
+    name: "C-22: a leader's writes are not guarded",
     by: 'node',
     file: 'src/core/etcd-backend/log-writer.js',
     rule: 'after === undefined ? guards : [...guards, after]',
@@ -35,7 +35,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     seeds: 60,
   },
   {
-    name: 'C-22: entries that are written late make the log shorter',
+    name: 'C-22: delayed writes of entries shorten the log',
     by: 'node',
     file: 'src/core/etcd-backend/log-writer.js',
     rule: 'after === undefined ? guards : [...guards, after]',
@@ -45,7 +45,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'a read does not ask how far the log reaches',
+    name: 'a read does not fetch the end of the log',
     by: 'node',
     file: 'src/core/etcd-backend/etcd-backend.js',
     rule: 'const index = end === undefined ? undefined : indexIn(end);',
@@ -55,7 +55,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     seeds: 60,
   },
   {
-    name: 'a watch that died in silence is not noticed',
+    name: 'a watch that fails silently is not detected',
     by: 'node',
     file: 'src/core/etcd-backend/log-tail.js',
     rule: 'this.#lacks(this.#polled)',

@@ -3,12 +3,12 @@ import type { PlantedBug } from './planted-bugs.ts';
 
 export const GOSSIP_BUGS: readonly PlantedBug[] = [
   {
-    name: 'G-2: an alive claim of the same incarnation is believed',
+    name: 'G-2: an alive message with the same incarnation is accepted',
     by: 'gossip',
     file: 'src/core/swim/claim.js',
     rule: 'return claim.incarnation > held.incarnation;',
     broken: 'return claim.incarnation >= held.incarnation;',
-    foundBy: /refutation|incarnation|joined while/,
+    foundBy: /refutation|incarnation|joined in the meantime/,
     seeds: 20,
   },
   {
@@ -26,11 +26,11 @@ export const GOSSIP_BUGS: readonly PlantedBug[] = [
     file: 'src/core/swim/suspicion.js',
     rule: 'return this.#startedAt + suspicionTimeoutMs(this.#span, this.#confirmations);',
     broken: 'return this.#startedAt + suspicionTimeoutMs(this.#span, 0);',
-    foundBy: /G-5: not all know/,
+    foundBy: /G-5: not all nodes detected/,
     seeds: 20,
   },
   {
-    name: 'a dead member is forgotten at once',
+    name: 'a dead member is forgotten immediately',
     by: 'gossip',
     file: 'src/core/swim/member-updates.js',
     rule: 'now - row.changedAt > config.gossipToTheDeadMs',

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bugs.ts';
 
 export const KV_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a client tries again without a session',
+    name: 'a client retries without a session',
     by: 'node',
     file: 'test/sim/log-clients.js',
     rule: 'session === undefined ? undefined : { session, seq, ackedBelow: seq }',
@@ -12,7 +12,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 60,
   },
   {
-    name: 'a client of the log takes what is unknown for what failed',
+    name: 'a log client treats an unknown outcome as a failure',
     by: 'node',
     file: 'test/sim/log-clients.js',
     rule: 'if (!isUncertain)',
@@ -22,7 +22,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     isRare: true,
   },
   {
-    name: 'I-23: a session does not know what it was answered',
+    name: 'I-23: a session does not store its replies',
     by: 'node',
     file: 'src/core/kv/kv.js',
     rule: 'if (answered !== undefined)',
@@ -31,7 +31,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 60,
   },
   {
-    name: 'I-23: a try that comes after its client has gone on takes effect',
+    name: 'I-23: a retry that arrives after its client has moved on takes effect',
     by: 'node',
     file: 'src/core/kv/sessions.js',
     rule: 'if (seq < session.ackedBelow)',
@@ -41,7 +41,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     isRare: true,
   },
   {
-    name: 'a key says that it was made at another revision',
+    name: 'a key reports the wrong creation revision',
     by: 'node',
     file: 'src/core/kv/keyspace.js',
     rule: 'createRevision: isNew ? revision : records.createRevision(held),',
@@ -50,7 +50,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'a snapshot forgets what sessions were answered',
+    name: 'a snapshot omits the replies of sessions',
     by: 'node',
     file: 'src/core/kv/image.js',
     rule: 'return { id, ackedBelow, lastActiveMs, replies };',
@@ -59,7 +59,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 60,
   },
   {
-    name: 'a read of a range leaves the revision of another instant in its answer',
+    name: 'a range read reports the wrong revision',
     by: 'node',
     file: 'src/core/kv/kv.js',
     rule: 'return this.#answerRead(this.#keys.range(query, budget), budget, limits);',
@@ -69,7 +69,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'P-48: a node reads from what it has, without a round',
+    name: 'P-48: a node reads its local state without a confirmation round',
     by: 'node',
     file: 'src/core/cluster/kv/kv-reads.js',
     rule: "replica.step({ kind: 'readIndex', requestId }, now, effects);",
@@ -78,7 +78,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'a watch that was paused goes on one revision too late',
+    name: 'a paused watch resumes one revision too late',
     by: 'node',
     file: 'src/core/kv/watchers.js',
     rule: 'watch.next = this.#published + 1;',
@@ -88,7 +88,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 10,
   },
   {
-    name: 'a lease is renewed in words only',
+    name: 'a lease renewal is acknowledged but has no effect',
     by: 'node',
     file: 'src/core/cluster/kv/lease-clock.js',
     rule: 'lease.endsAt = time + lease.ttlMs;',

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bugs.ts';
 
 export const QUIET_BUGS: readonly PlantedBug[] = [
   {
-    name: 'I-28: who hears nothing campaigns without a pre-vote',
+    name: 'I-28: an isolated node campaigns without a pre-vote',
     by: 'story',
     play: 'I-28, I-20',
     file: 'src/core/raft/candidate.js',
@@ -13,7 +13,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 3,
   },
   {
-    name: 'I-20: a leader goes on though no quorum is heard',
+    name: 'I-20: a leader continues without contact with a quorum',
     by: 'story',
     play: 'I-28, I-20',
     file: 'src/core/raft/leader.js',
@@ -23,7 +23,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 3,
   },
   {
-    name: 'I-36: a leader stays as long as its heartbeats are answered',
+    name: 'I-36: a leader stays in office as long as its heartbeats are acknowledged',
     by: 'story',
     play: 'I-36',
     file: 'src/core/raft/leader.js',
@@ -33,7 +33,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 1,
   },
   {
-    name: 'I-36: a leader that could not commit campaigns again at once',
+    name: 'I-36: a leader that could not commit campaigns again immediately',
     by: 'story',
     play: 'I-36',
     file: 'src/core/raft/commit-stall.js',
@@ -43,7 +43,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'SH-10: who is failed for gossip is followed no more, whether it answers or not',
+    name: 'SH-10: a node that gossip reports as failed is no longer followed, even if it responds',
     by: 'story',
     play: 'SH-10',
     file: 'src/core/cluster/peers/peers.js',
@@ -53,7 +53,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 2,
   },
   {
-    name: 'G-8: a clock follows whatever it hears',
+    name: 'G-8: a Lamport clock adopts any time that it receives',
     by: 'story',
     play: 'G-8',
     file: 'src/core/serf/lamport-clock.js',
@@ -63,7 +63,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 3,
   },
   {
-    name: 'G-8: an event is told as often as it comes',
+    name: 'G-8: an event is delivered each time it is received',
     by: 'story',
     play: 'G-8',
     file: 'src/core/serf/recent-ring.js',
@@ -73,7 +73,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 3,
   },
   {
-    name: 'G-14: who is suspected in a flood says nothing',
+    name: 'G-14: a node that is suspected during a flood does not refute it',
     by: 'story',
     play: 'G-14',
     file: 'src/core/swim/member-updates.js',
@@ -83,7 +83,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     seeds: 30,
   },
   {
-    name: 'a request that was answered with "unknown" counts as open',
+    name: 'a request that completed with an unknown outcome still counts as pending',
     by: 'node',
     file: 'src/core/cluster/kv/pending-requests.js',
     rule: 'this.open -= 1;',

@@ -25,7 +25,7 @@ export const STOP_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
-    name: 'I-35: an even number of voters is made odd below the declared minimum',
+    name: 'I-35: an even number of voters is reduced to an odd one below the declared minimum',
     by: 'story',
     play: 'a declared cluster of 3 keeps two voters',
     file: 'src/core/cluster/voters/autopilot-plan.js',
@@ -35,7 +35,7 @@ export const STOP_BUGS: readonly PlantedBug[] = [
     seeds: 3,
   },
   {
-    name: 'I-35: a slow voter is taken for a stopped one',
+    name: 'I-35: a slow voter is treated as stopped',
     by: 'story',
     play: 'an undeclared cluster of 3 does not shrink because a voter is slow',
     file: STOP_PLAN,

@@ -50,7 +50,7 @@ export function copyBuilt(parts: readonly string[]): string {
 export function breakRule(folder: string, change: Change): () => void {
   const path = join(folder, change.file);
   const source = readFileSync(path, 'utf8');
-  assert.equal(source.split(change.rule).length, 2, `the rule stands in ${change.file} exactly once`);
+  assert.equal(source.split(change.rule).length, 2, `the rule must occur exactly once in ${change.file}`);
   writeFileSync(
     path,
     source.replace(change.rule, () => change.broken),

@@ -432,22 +432,22 @@ export class SimulatedProcess {
 
   #answerKv(requestId: RequestId, answer: KvAnswer): void {
     const settle = this.#kvWaiting.get(requestId);
-    if (settle === undefined) throw new Error(`${this.name} answers key-value request ${requestId} again`);
+    if (settle === undefined) throw new Error(`${this.name} replied to key-value request ${requestId} twice`);
     this.#kvWaiting.delete(requestId);
     settle(answer);
   }
 
   #answerStore(requestId: RequestId, answer: StoreAnswer): void {
     const settle = this.#storeWaiting.get(requestId);
-    if (settle === undefined) throw new Error(`${this.name} answers request ${requestId} of a client of etcd again`);
+    if (settle === undefined) throw new Error(`${this.name} replied to etcd request ${requestId} twice`);
     this.#storeWaiting.delete(requestId);
     settle(answer);
   }
 
   #answer(requestId: RequestId, outcome: ClusterOutcome): void {
-    if (requestId < 0) throw new Error(`${this.name} answers a request of its own: ${requestId}`);
+    if (requestId < 0) throw new Error(`${this.name} replied to one of its own requests: ${requestId}`);
     const answer = this.#waiting.get(requestId);
-    if (answer === undefined) throw new Error(`${this.name} answers request ${requestId} again`);
+    if (answer === undefined) throw new Error(`${this.name} replied to request ${requestId} twice`);
     this.#waiting.delete(requestId);
     answer(outcome);
   }

@@ -52,7 +52,7 @@ function deliveriesOf(simulation: Simulation): number {
 
 export const QUIET_STORIES: readonly Scenario[] = [
   {
-    name: `I-28, G-6: in ${QUIET_MS / MINUTE} minutes without a fault nobody is elected, missed or moved`,
+    name: `I-28, G-6: ${QUIET_MS / MINUTE} minutes without a fault cause no election, suspicion or shard move`,
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       form(simulation);
@@ -68,13 +68,13 @@ export const QUIET_STORIES: readonly Scenario[] = [
       const suspicions = suspicionsOf(simulation);
       simulation.run(QUIET_MS);
       if (surprises.length > 0) throw new Violation(`I-28: ${surprises.join(', ')}`);
-      if (termOf(simulation, leaderOf(simulation)) !== term) throw new Violation('I-28: the term has risen');
-      if (suspicionsOf(simulation) > suspicions) throw new Violation('G-6: somebody was suspected');
+      if (termOf(simulation, leaderOf(simulation)) !== term) throw new Violation('I-28: the term has increased');
+      if (suspicionsOf(simulation) > suspicions) throw new Violation('G-6: a member was suspected');
       return QUIET_MS;
     },
   },
   {
-    name: 'I-28, I-20: who is cut off for 20 s leads no more, and costs nobody an election when it is back',
+    name: 'I-28, I-20: a node that is cut off for 20 s stops leading, and causes no election when it returns',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -84,7 +84,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       simulation.run(20_000);
       simulation.network.heal();
       const took = whole(simulation, 'its return', 10_000);
-      if (termOf(simulation, old) !== term) throw new Violation('I-28: one that was cut off has raised the term');
+      if (termOf(simulation, old) !== term) throw new Violation('I-28: a node that was cut off has increased the term');
       split(simulation, [old]);
       const leads = (): string | undefined => (simulation.view(old)?.role === 'Leader' ? 'it leads' : undefined);
       // E and a heartbeat of its own clock, and the turn in which it notices.
@@ -122,7 +122,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
     },
   },
   {
-    name: 'SH-10: whom gossip alone calls failed keeps its shards, its vote and its leader',
+    name: 'SH-10: a node that only gossip reports as failed keeps its shards, its vote and its leader',
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       form(simulation);
@@ -138,15 +138,15 @@ export const QUIET_STORIES: readonly Scenario[] = [
           simulation.network.cut(other.number, victim.number, ['gossip']);
         }
       simulation.run(GOSSIP_CUT_MS);
-      if (failures.length < 4) throw new Violation('gossip has not noticed that it is cut');
+      if (failures.length < 4) throw new Violation('gossip has not detected the partition');
       if (moves.length > 0) throw new Violation(`SH-10: ${moves.join(', ')}`);
       simulation.network.heal();
-      if (simulation.leader() !== leader) throw new Violation('SH-10: it does not lead any more');
+      if (simulation.leader() !== leader) throw new Violation('SH-10: it is no longer the leader');
       return whole(simulation, 'all again', 90_000);
     },
   },
   {
-    name: 'G-8: events reach every application at most once through loss, copies and cuts, and nearly always once',
+    name: 'G-8: despite loss, duplication and partitions, events reach every application at most once, and nearly always once',
     options: { voters: 3, nonVoters: 1, network: LOSSY },
     play: (simulation) => {
       form(simulation);
@@ -159,7 +159,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       simulation.run(20_000);
       const expected = told.sent * simulation.machines.length;
       if (deliveriesOf(simulation) < 0.95 * expected)
-        throw new Violation(`G-8: ${deliveriesOf(simulation)} of ${expected} events have come`);
+        throw new Violation(`G-8: ${deliveriesOf(simulation)} of ${expected} events arrived`);
       return simulation.now;
     },
   },
@@ -179,7 +179,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       simulation.crash(dies, 'killed');
       const others = simulation.running().length;
       const isKnown = (): string | undefined => (failures.length >= others ? undefined : `${failures.length} know`);
-      return mustBecome(simulation, 'G-14: a death becomes known', isKnown, 15_000);
+      return mustBecome(simulation, 'G-14: a failure is detected', isKnown, 15_000);
     },
   },
 ];

@@ -73,7 +73,7 @@ function killAndReturn(simulation: Simulation, victim: Machine, withinMs: number
   simulation.run(500);
   simulation.start(victim);
   whole(simulation, 'its return', 8_000);
-  if (victim.process?.cluster.clusterId !== clusterId) throw new Violation('it came back to another cluster');
+  if (victim.process?.cluster.clusterId !== clusterId) throw new Violation('it rejoined a different cluster');
   return took;
 }
 
@@ -88,7 +88,7 @@ export function leaveTogether(simulation: Simulation, machines: readonly Machine
   let left = machines.length;
   for (const machine of machines)
     simulation.leave(machine, (outcome) => {
-      if (outcome?.kind !== 'done') throw new Violation(`${machine.nodeId} could not leave in order`);
+      if (outcome?.kind !== 'done') throw new Violation(`${machine.nodeId} could not leave gracefully`);
       left -= 1;
     });
   mustBecome(simulation, 'leaving', () => (left === 0 ? undefined : `${left} are still there`), 21_000);
@@ -120,7 +120,7 @@ function leavingAtOnce(count: number): Scenario {
       startAll(simulation);
       whole(simulation, 'returning', 20_000);
       if (leaderOf(simulation).process?.cluster.clusterId !== clusterId)
-        throw new Violation('another cluster came back');
+        throw new Violation('a different cluster formed after the restart');
       return took;
     },
   };
@@ -171,7 +171,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   ...(['leader', 'follower'] as const).map(
     (who): Scenario => ({
-      name: `the ${who} of 3 stands still for 5 s`,
+      name: `the ${who} of 3 is paused for 5 s`,
       options: { voters: 3 },
       play: (simulation) => {
         form(simulation);
@@ -183,7 +183,7 @@ export const SCENARIOS: readonly Scenario[] = [
     }),
   ),
   {
-    name: 'R-7: the disk of the leader of 3 fills up, another leads, and with room it is level by itself',
+    name: 'R-7: when the disk of the leader of 3 fills up, another node leads, and it catches up automatically once it has space',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -199,8 +199,9 @@ export const SCENARIOS: readonly Scenario[] = [
       ) as Machine;
       simulation.crash(gone, 'killed');
       simulation.run(6_000);
-      if (simulation.leader() === full) throw new Violation('a node leads that can write nothing');
-      if (missing(simulation, 'gossip may lag') === undefined) throw new Violation('a map was agreed by one of three');
+      if (simulation.leader() === full) throw new Violation('a node that cannot write is the leader');
+      if (missing(simulation, 'gossip may lag') === undefined)
+        throw new Violation('a map was committed by one voter of three');
       full.directory.setRoom('enough');
       mustBecome(simulation, 'room again', () => missing(simulation, 'gossip may lag'), 3_000);
       simulation.start(gone);
@@ -209,7 +210,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'R-7: all disks of 3 fill up, and who serves goes on serving until there is room',
+    name: 'R-7: when all disks of 3 fill up, the nodes keep serving until there is free space',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -220,16 +221,18 @@ export const SCENARIOS: readonly Scenario[] = [
       for (let i = 0; i < 100; i++) {
         simulation.run(100);
         const lacking = missing(simulation);
-        if (lacking !== undefined) throw new Violation(`a full disk took away what needs no disk: ${lacking}`);
+        if (lacking !== undefined)
+          throw new Violation(`a full disk disrupted something that needs no disk: ${lacking}`);
       }
-      if (simulation.leader() !== leader) throw new Violation('leadership went from one full disk to another');
+      if (simulation.leader() !== leader)
+        throw new Violation('leadership moved from one node with a full disk to another');
       for (const { directory } of simulation.machines) directory.setRoom('enough');
       simulation.crash(leader, 'killed');
       return mustBecome(simulation, 'room again', () => missing(simulation, 'gossip may lag'), 3_000);
     },
   },
   {
-    name: '12.4: the disk of the leader of 3 hangs under a write, another leads, and nothing is lost when it goes on',
+    name: '12.4: when the disk of the leader of 3 hangs during a write, another node leads, and nothing is lost when it resumes',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -242,9 +245,9 @@ export const SCENARIOS: readonly Scenario[] = [
       const stillLeads = (): string | undefined =>
         simulation.leader() === sick ? 'it leads' : simulation.leader() === undefined ? 'nobody leads' : undefined;
       const took = mustBecome(simulation, 'handing over', stillLeads, 8_000);
-      if (took < 4_000) throw new Violation('leadership left before the disk could be called sick');
+      if (took < 4_000) throw new Violation('leadership moved before the disk could be considered unhealthy');
       simulation.run(12_000);
-      if (simulation.leader() === sick) throw new Violation('a node with a sick disk was made leader');
+      if (simulation.leader() === sick) throw new Violation('a node with an unhealthy disk became the leader');
       sick.directory.setStalled(false);
       const ails = (): string | undefined =>
         sick.process?.cluster.view(sick.process.clock.monotonic()).ailment === undefined ? undefined : 'it ails';
@@ -253,7 +256,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: '12.3: the loop of the leader of 3 is late, another leads; when all loops are late, it stays',
+    name: '12.3: when the event loop of the leader of 3 lags, another node leads; when all loops lag, the leader stays',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -268,13 +271,13 @@ export const SCENARIOS: readonly Scenario[] = [
       const next = leaderOf(simulation);
       tell(simulation.machines, 200);
       simulation.run(40_000);
-      if (simulation.leader() !== next) throw new Violation('leadership went from one late loop to another');
+      if (simulation.leader() !== next) throw new Violation('leadership moved from one lagging node to another');
       return took;
     },
   },
   ...[900, 2_700].map(
     (agreedMs): Scenario => ({
-      name: `nodes whose options name other leases go by the creator's of ${agreedMs} ms: a leader that is cut off and its successor agree`,
+      name: `nodes configured with other leases use the creator's lease of ${agreedMs} ms, so that an isolated leader and its successor agree`,
       options: { voters: 3, nonVoters: 1, leaseMs: agreedMs },
       play: (simulation) => {
         form(simulation);
@@ -296,16 +299,16 @@ export const SCENARIOS: readonly Scenario[] = [
     }),
   ),
   {
-    name: 'a voter of higher priority leads once it has stood ready for a while, and again after its return',
+    name: 'a voter with a higher priority takes over once it has been healthy for a while, and again after it returns',
     options: { voters: 3, priorities: [0, 10, 5] },
     play: (simulation) => {
       form(simulation);
       const [, first, second] = simulation.machines as [Machine, Machine, Machine];
       const leads = (machine: Machine) => (): string | undefined =>
-        simulation.leader() === machine ? missing(simulation, 'gossip may lag') : 'somebody else leads';
+        simulation.leader() === machine ? missing(simulation, 'gossip may lag') : 'another node is the leader';
       const took = mustBecome(simulation, 'the preferred leader', leads(first), 20_000);
       simulation.run(30_000);
-      if (simulation.leader() !== first) throw new Violation('a preferred leader does not keep the lead');
+      if (simulation.leader() !== first) throw new Violation('a preferred leader does not keep leadership');
       simulation.crash(first, 'killed');
       mustBecome(simulation, 'the next preferred', leads(second), 30_000);
       simulation.start(first);
@@ -314,7 +317,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: '2 and 3 are split for 6 s and healed',
+    name: 'a partition of 2 and 3 nodes heals after 6 s',
     options: { voters: 5 },
     play: (simulation) => {
       form(simulation);
@@ -323,7 +326,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const majority = simulation.machines.filter((machine) => !group.includes(machine));
       mustBecome(
         simulation,
-        'the majority goes on',
+        'the majority continues',
         () => majority.map((machine) => simulation.view(machine)?.state).find((state) => state !== 'Operational'),
         4_000,
       );
@@ -335,7 +338,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'all of 5 leave one after the other and return',
+    name: 'all of 5 leave one at a time and return',
     options: { voters: 5, nonVoters: 1 },
     play: (simulation) => {
       form(simulation);
@@ -345,7 +348,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'all of 3 leave one after the other, and only the disk of the last says that it can run alone',
+    name: "all of 3 leave one at a time, and only the last one's disk allows it to run alone",
     options: {
       voters: 3,
       network: { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0.05, duplication: 0, lateness: 0, replay: 0 },
@@ -366,7 +369,7 @@ export const SCENARIOS: readonly Scenario[] = [
           );
       const took = simulation.now - start;
       simulation.start(last);
-      whole(simulation, 'the last one stands alone', 3_000);
+      whole(simulation, 'the last node runs alone', 3_000);
       return took;
     },
   },
@@ -383,12 +386,12 @@ export const SCENARIOS: readonly Scenario[] = [
       startAll(simulation);
       const took = whole(simulation, 'returning', 8_000);
       if (leaderOf(simulation).process?.cluster.clusterId !== clusterId)
-        throw new Violation('another cluster came back');
+        throw new Violation('a different cluster formed after the restart');
       return took;
     },
   },
   {
-    name: 'two created apart become one when they meet',
+    name: 'two separately created clusters merge when they meet',
     options: { voters: 2 },
     play: (simulation) => {
       split(simulation, [simulation.machines[0] as Machine]);
@@ -406,7 +409,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'three created apart become one when they meet',
+    name: 'three separately created clusters merge when they meet',
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       for (const machine of simulation.machines) split(simulation, [machine]);
@@ -424,23 +427,23 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'the only voter of 2 leaves, and its heir goes on',
+    name: 'the only voter of 2 leaves, and its successor continues',
     options: { voters: 2, votersWanted: 1 },
     play: (simulation) => {
       form(simulation);
       const leader = leaderOf(simulation);
       const clusterId = leader.process?.cluster.clusterId;
       const took = leaveTogether(simulation, [leader]);
-      whole(simulation, 'the heir goes on', 1_000);
+      whole(simulation, 'the successor continues', 1_000);
       // Nobody needs its vote any more, though its own log still says that it has one.
       simulation.start(leader);
-      whole(simulation, 'the returning one follows', 4_000);
-      if (leader.process?.cluster.clusterId !== clusterId) throw new Violation('it came back to another cluster');
+      whole(simulation, 'the returning node follows', 4_000);
+      if (leader.process?.cluster.clusterId !== clusterId) throw new Violation('it rejoined a different cluster');
       return took;
     },
   },
   {
-    name: 'a member that joined while another was cut off is known to it soon',
+    name: 'a node that was cut off soon learns of a member that joined in the meantime',
     options: { voters: 3, nonVoters: 1 },
     play: (simulation) => {
       const [first, second, third, late] = simulation.machines as [Machine, Machine, Machine, Machine];
@@ -458,7 +461,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'an operator takes back a removal that could not be had, and the node stays',
+    name: 'an operator cancels a removal that could not complete, and the node stays',
     options: { voters: 3 },
     play: (simulation) => {
       form(simulation);
@@ -475,14 +478,14 @@ export const SCENARIOS: readonly Scenario[] = [
       simulation.run(1_000);
       simulation.request(leader, { kind: 'addNode', node: kept.nodeId }, note);
       simulation.run(1_000);
-      if (answers.join() !== 'done') throw new Violation(`the answers were ${answers.join() || 'none'}`);
+      if (answers.join() !== 'done') throw new Violation(`the responses were ${answers.join() || 'none'}`);
       simulation.start(away);
       whole(simulation, 'the third returns', 8_000);
       return killAndReturn(simulation, kept, 2_000);
     },
   },
   {
-    name: '3 found and stay whole while a tenth of all is lost',
+    name: '3 nodes form a cluster and stay together with 10% packet loss',
     options: {
       voters: 3,
       network: { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0.1, duplication: 0.05, lateness: 0, replay: 0 },

@@ -41,8 +41,8 @@ describe('schedules', () => {
     const text = scheduleText(scheduleOf(runSeed(4), 'a test'));
     const changes: readonly (readonly [string | RegExp, string, RegExp])[] = [
       ['{', '', /^not JSON: /],
-      ['"about"', '"abuot"', /^abuot: not known here/],
-      ['"options"', '"catches": 3, "options"', /^catches: must be a text/],
+      ['"about"', '"abuot"', /^abuot: unknown field/],
+      ['"options"', '"catches": 3, "options"', /^catches: must be a string/],
       [/"seed": 4,/, '', /^options\.seed: is missing/],
       ['"voters"', '"votes"', /^options\.votes: no such option/],
       [/"voters": \d/, '"voters": "3"', /^options\.voters: must be a number, is "3"/],
@@ -50,9 +50,13 @@ describe('schedules', () => {
       ['"loss"', '"lost"', /^options\.network\.lost: no such option/],
       [/"duplication": [^,]*,/, '', /^options\.network\.duplication: must be a number, is missing/],
       ['"family":"', '"family":"x', /^faults\[0\]\.family: there is no fault "x/],
-      [/"machine":\d/, '"machine":-1', /^faults\[0\]\.machine: must be a whole number, is -1/],
-      [/"at":[\d.]+/, '"at":1e9', /^faults\[1\]\.at: [\d.]+ is before the fault above it/],
-      [/"at":[\d.]+/, '"at":null', /^faults\[0\]\.at: must be milliseconds since harm began/],
+      [/"machine":\d/, '"machine":-1', /^faults\[0\]\.machine: must be a whole number, not -1/],
+      [/"at":[\d.]+/, '"at":1e9', /^faults\[1\]\.at: [\d.]+ is earlier than the previous fault/],
+      [
+        /"at":[\d.]+/,
+        '"at":null',
+        /^faults\[0\]\.at: must be the number of milliseconds since fault injection started/,
+      ],
     ];
     for (const [found, put, message] of changes)
       assert.throws(() => parseSchedule(text.replace(found, put)), { name: 'Error', message }, String(message));

@@ -41,15 +41,15 @@ export class ScheduleError extends Error {}
 export function parseSchedule(text: string): Schedule {
   const file = object(parsed(text), 'the schedule');
   for (const name of Object.keys(file))
-    if (!['about', 'catches', 'options', 'faults'].includes(name)) throw new ScheduleError(`${name}: not known here`);
+    if (!['about', 'catches', 'options', 'faults'].includes(name)) throw new ScheduleError(`${name}: unknown field`);
   const { about, catches } = file;
-  if (typeof about !== 'string') throw new ScheduleError('about: must be a text');
-  if (catches !== undefined && typeof catches !== 'string') throw new ScheduleError('catches: must be a text');
+  if (typeof about !== 'string') throw new ScheduleError('about: must be a string');
+  if (catches !== undefined && typeof catches !== 'string') throw new ScheduleError('catches: must be a string');
   const options = optionsOf(object(file['options'], 'options'));
   const faults = list(file['faults'], 'faults').map(faultOf);
   for (const [place, { at }] of faults.entries())
     if (at < (faults[place - 1]?.at ?? 0))
-      throw new ScheduleError(`faults[${place}].at: ${at} is before the fault above it`);
+      throw new ScheduleError(`faults[${place}].at: ${at} is earlier than the previous fault`);
   return { about, ...(catches !== undefined && { catches }), options, faults };
 }
 
@@ -85,7 +85,7 @@ function like<T>(value: unknown, model: T, where: string): T {
     return given as T;
   }
   if (typeof value === typeof model) return value as T;
-  throw new ScheduleError(`${where}: must be a ${typeof model}, is ${JSON.stringify(value) ?? 'missing'}`);
+  throw new ScheduleError(`${where}: must be a ${typeof model}, not ${JSON.stringify(value) ?? 'missing'}`);
 }
 
 function faultOf(value: unknown, place: number): PlannedFault {
@@ -93,7 +93,7 @@ function faultOf(value: unknown, place: number): PlannedFault {
   const fault = object(value, where);
   const { at } = fault;
   if (typeof at !== 'number' || !(at >= 0))
-    throw new ScheduleError(`${where}.at: must be milliseconds since harm began`);
+    throw new ScheduleError(`${where}.at: must be the number of milliseconds since fault injection started`);
   return {
     at,
     family: familyOf(fault['family'], `${where}.family`),
@@ -111,7 +111,7 @@ function familyOf(value: unknown, where: string): PlannedFault['family'] {
 
 function natural(value: unknown, where: string): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new ScheduleError(`${where}: must be a whole number, is ${JSON.stringify(value) ?? 'missing'}`);
+  throw new ScheduleError(`${where}: must be a whole number, not ${JSON.stringify(value) ?? 'missing'}`);
 }
 
 function list(value: unknown, where: string): readonly unknown[] {

@@ -54,7 +54,7 @@ describe('simulated clusters: swarm', () => {
     assert.deepEqual(shrunk.report.planned, [{ ...culprit, at: 0 }]);
     const { voters, clients, shards } = shrunk.report.options;
     assert.deepEqual([voters, clients, shards], [1, 0, 3]);
-    assert.equal(promiseOf('v12-3 could not leave in order'), promiseOf('vff-0 could not leave in order'));
+    assert.equal(promiseOf('v12-3 could not leave gracefully'), promiseOf('vff-0 could not leave gracefully'));
     for (const other of ['healing: a', 'I-33: a', 'InvariantError: I-15: a', 'InvariantError: a'])
       assert.notEqual(promiseOf('I-5: a'), promiseOf(other));
     assert.equal(promiseOf('I-5: index 7'), promiseOf('InvariantError: I-5: index 8\n    at it'));

@@ -49,6 +49,6 @@ export class SimulatedClock implements Clock {
   }
 
   wakeAt(): void {
-    throw new Error('the simulator wakes its nodes itself');
+    throw new Error('only the simulator may wake its nodes');
   }
 }

@@ -141,7 +141,7 @@ export class SimulatedDirectory implements Directory {
   }
 
   setAside(): void {
-    throw new Error('nothing here is ever refused');
+    throw new Error('the simulated directory must never refuse a request');
   }
 
   #tear(effect: Extract<DiskEffect, { kind: 'persist' }>): void {
@@ -166,7 +166,7 @@ export class SimulatedDirectory implements Directory {
       if (this.#room !== 'enough' && (kind === 'saveSnapshot' || kind === 'installSnapshot')) {
         this.#takeBack();
         const refusal = kind === 'saveSnapshot' ? 'snapshotRefused' : 'installRefused';
-        operation.done({ kind: refusal, reason: 'no room on the device' });
+        operation.done({ kind: refusal, reason: 'no space left on the device' });
       } else {
         this.durable.apply(operation.effect, operation.freshDataId);
         operation.done(answerTo(operation));

@@ -258,14 +258,14 @@ export class SimulatedEtcd {
     const end = puts.find(({ key }) => key.endsWith('/head/end'));
     const before = end && this.#keys.get(end.key);
     if (before !== undefined && decodeIndex(end?.value ?? before.value) < decodeIndex(before.value))
-      throw new Violation('I-5: the end of the log goes back');
+      throw new Violation('I-5: the end of the log moved backwards');
   }
 
   /** Throws when a written entry of the log changes. */
   #mustNotChange(key: string, value: Uint8Array): void {
     const before = this.#keys.get(key);
     if (key.includes('/log/') && before !== undefined && !equalBytes(before.value, value))
-      throw new Violation(`I-5: ${key} is written again with something else`);
+      throw new Violation(`I-5: ${key} was overwritten with different content`);
   }
 
   /** Compacts the history. */

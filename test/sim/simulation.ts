@@ -232,7 +232,7 @@ export class Simulation implements ProcessHost {
     const { nodeId, directory } = machine;
     const found = directory.open();
     if (!('why' in found)) return found;
-    this.note(`${nodeId} does not start: ${found.text}`);
+    this.note(`${nodeId} failed to start: ${found.text}`);
     if (found.why === 'failed') {
       this.#startAgain(machine);
       return undefined;
@@ -240,7 +240,7 @@ export class Simulation implements ProcessHost {
     this.trace.count('setAside');
     directory.setAside();
     const again = directory.open();
-    if ('why' in again) throw new Violation(`${nodeId} does not start in an empty directory: ${again.text}`);
+    if ('why' in again) throw new Violation(`${nodeId} failed to start in an empty directory: ${again.text}`);
     return again;
   }
 
@@ -334,7 +334,9 @@ export class Simulation implements ProcessHost {
 
   onEtcdOutage(machine: number | undefined): void {
     this.trace.count('etcdOutage');
-    this.note(`etcd is away for ${machine === undefined ? 'all' : (this.machines[machine]?.nodeId ?? 'nobody')}`);
+    this.note(
+      `etcd is unavailable for ${machine === undefined ? 'all' : (this.machines[machine]?.nodeId ?? 'nobody')}`,
+    );
   }
 
   afterTurn(process: SimulatedProcess): void {
@@ -351,7 +353,7 @@ export class Simulation implements ProcessHost {
       this.#startAgain(machine);
       return;
     }
-    throw new Violation(`${process.name} stops by itself (${exitCode}): ${reason}`);
+    throw new Violation(`${process.name} stopped unexpectedly (${exitCode}): ${reason}`);
   }
 
   #configOf(machine: Machine, gossip: Endpoint, clock: SimulatedClock): ClusterConfig {
@@ -471,9 +473,11 @@ function textOf(event: NodeEvent): string | undefined {
     case 'waiting':
       return `${event.kind}: ${event.text}`;
     case 'ailmentChanged':
-      return event.ailment === undefined ? 'fit to lead' : `unfit to lead: ${event.ailment}`;
+      return event.ailment === undefined
+        ? 'healthy enough to be the leader'
+        : `too unhealthy to be the leader: ${event.ailment}`;
     case 'storageRoomChanged':
-      return `room for the log: ${event.room}`;
+      return `free space for the log: ${event.room}`;
     case 'leaseGained':
     case 'leaseLost':
     case 'stopped':

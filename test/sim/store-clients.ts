@@ -143,7 +143,9 @@ export class StoreClients {
         const { now } = this.#simulation;
         if (lease?.kind === 'lease' && lease.remainingSeconds < 0) {
           if (now < holding.safeUntil)
-            throw new Violation(`LEASE: ${id} ended at ${now} or before, and was renewed until ${holding.safeUntil}`);
+            throw new Violation(
+              `LEASE: ${id} expired at ${now} or earlier, but was renewed until ${holding.safeUntil}`,
+            );
           return this.#takeLease();
         }
         if (lease?.kind === 'lease') {

@@ -146,21 +146,26 @@ function live(simulation: Simulation, progress: Progress): void {
   nemesis.end();
   mustBecome(simulation, 'restarts', () => stillAway(simulation), AWAY_MS);
   nemesis.close();
-  mustBecome(simulation, 'readmissions', () => (nemesis.isEverybodyIn ? undefined : 'not all are in'), ADMITTED_MS);
+  mustBecome(
+    simulation,
+    'readmissions',
+    () => (nemesis.isEverybodyIn ? undefined : 'not all nodes have joined'),
+    ADMITTED_MS,
+  );
   progress.healedMs = mustBecome(simulation, 'healing', () => missing(simulation, 'gossip may lag'), HEALED_MS);
   clients.end();
   let isAllRead = false;
   clients.readAll(() => {
     isAllRead = true;
   });
-  mustBecome(simulation, 'clients', () => (isAllRead ? undefined : 'some register has no owner'), READ_MS);
+  mustBecome(simulation, 'clients', () => (isAllRead ? undefined : 'a register has no owner'), READ_MS);
   progress.clients = clients.judge();
   logClients.end();
   let isLogRead = false;
   logClients.readAll(() => {
     isLogRead = true;
   });
-  mustBecome(simulation, 'log clients', () => (isLogRead ? undefined : 'some key is not read'), LOG_READ_MS);
+  mustBecome(simulation, 'log clients', () => (isLogRead ? undefined : 'a key could not be read'), LOG_READ_MS);
   progress.logClients = logClients.judge();
   watchClients?.end();
   mustBecome(simulation, 'watches', () => watchClients?.lacking(), WATCHED_MS);
@@ -190,7 +195,7 @@ export function stopAndStart(simulation: Simulation): void {
     (machine) => machine !== last && votersOnDisk(machine).map(nodeIdOf).join() === machine.nodeId,
   );
   if (rival !== undefined && voters.join() !== rival.nodeId)
-    throw new Violation(`${rival.nodeId} left before ${last.nodeId}, and its disk says that it is the only voter`);
+    throw new Violation(`${rival.nodeId} left before ${last.nodeId}, but its disk lists it as the only voter`);
   simulation.run(1_000);
   const declared = simulation.chance.shuffled(sorted.filter(({ nodeId }) => voters.includes(nodeId)));
   const first = simulation.options.votersMin > 1 ? declared.slice(0, Math.floor(voters.length / 2) + 1) : [last];
@@ -210,8 +215,8 @@ export function stopAndStart(simulation: Simulation): void {
 function leaveInOrder(simulation: Simulation, machine: Machine): void {
   let isDone = false;
   simulation.leave(machine, (outcome) => {
-    if (outcome?.kind !== 'done') throw new Violation(`${machine.nodeId} could not leave in order`);
+    if (outcome?.kind !== 'done') throw new Violation(`${machine.nodeId} could not leave gracefully`);
     isDone = true;
   });
-  mustBecome(simulation, `${machine.nodeId} leaves`, () => (isDone ? undefined : 'it does not end'), 21_000);
+  mustBecome(simulation, `${machine.nodeId} leaves`, () => (isDone ? undefined : 'it does not terminate'), 21_000);
 }

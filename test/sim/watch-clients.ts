@@ -76,7 +76,7 @@ export class WatchClients {
     const late = this.#clients.find(({ watch }) => (watch?.progress ?? 0) < revision);
     if (late === undefined) return undefined;
     if (late.at?.isUp !== true || late.watch === undefined) this.#open(late);
-    return `a watch has come to ${late.watch?.progress} of ${revision}`;
+    return `a watch has reached ${late.watch?.progress} of ${revision}`;
   }
 
   /** How many events were compared with the log. */

@@ -54,7 +54,7 @@ export class HostedProgram {
           reject(new Error(`${what}: ${this.#program} ${run.args.join(' ')}`));
         timer = setTimeout(fails('no end'), PATIENCE_MS);
         host.once('message', resolve);
-        host.once('exit', fails('its host has ended'));
+        host.once('exit', fails('its host process has exited'));
         host.send(run);
       });
     } catch (error) {

@@ -58,7 +58,7 @@ function checkoutRoot(start: string): string {
   let folder = start;
   while (!existsSync(join(folder, 'package.json')) || !existsSync(join(folder, 'tsconfig.json'))) {
     const above = dirname(folder);
-    if (above === folder) throw new Error(`no checkout above ${start}`);
+    if (above === folder) throw new Error(`no repository root found above ${start}`);
     folder = above;
   }
   return folder;

@@ -7,7 +7,7 @@ const DIAG_MS = 5_000;
 
 export async function diagnose(options: GlobalOptions): Promise<void> {
   const forMs = Math.min(DIAG_MS, options.timeoutMs);
-  const found = await look(options, { forMs, wanted: 'everything', until: 'time is over' });
+  const found = await look(options, { forMs, wanted: 'everything', until: 'timeout' });
   const ofCluster = found.filter(
     ({ instance }) => options.clusterName === undefined || instance.startsWith(`${options.clusterName}_`),
   );

@@ -15,7 +15,7 @@ export async function joinAddresses(addresses: readonly string[], options: Globa
   const answered = addresses.length - failures.length;
   for (const failure of failures) printNotice(`${printable(failure)}`);
   if (options.json) return printJson({ asked: addresses.length, answered, failures });
-  printLine(`${answered} of ${addresses.length} addresses answered`);
+  printLine(`${answered} of ${addresses.length} addresses responded`);
 }
 
 /**

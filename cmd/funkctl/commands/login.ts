@@ -75,7 +75,7 @@ async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
   for (const host of ownAddresses(options.interface)) yield { host, port: MANAGEMENT_PORT };
   if (!options.zeroconf) return;
   const { look } = await import('../mdns.ts');
-  const found = await look(options, { forMs: LOOK_MS, wanted: 'everything', until: 'time is over' }).catch(() => []);
+  const found = await look(options, { forMs: LOOK_MS, wanted: 'everything', until: 'timeout' }).catch(() => []);
   // Their names are `<cluster>_<kind>_<id>`.
   const nodes = found.filter(({ instance }) => instance.includes('_mgmt_'));
   for (const { endpoint } of nodes.slice(0, NODES_MAX)) yield endpoint;

@@ -72,14 +72,14 @@ function report(reached: Reached, { verbose }: ReachabilityOptions): void {
   for (const name of duplicates) printLine(`Duplicate response from '${printable(name)}'`);
   if (duplicates.length > 0) printLine('Two processes seem to use the same node id: each needs its own.');
   if (unexpected.length > 0) {
-    printLine('These members answered, but gossip does not list them as alive:');
+    printLine('These members responded, but gossip does not list them as alive:');
     printNames(unexpected);
     printLine(
       'They have just joined, or were declared failed by mistake: check for packet loss and overloaded machines.',
     );
   }
   if (missing.length > 0) {
-    printLine('These members are listed as alive, but did not answer:');
+    printLine('These members are listed as alive, but did not respond:');
     printNames(missing);
     printLine(
       'They may have just failed. If they are running, UDP packets to or from them are being lost: check firewalls, NAT, their advertised addresses ' +

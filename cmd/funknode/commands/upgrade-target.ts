@@ -41,7 +41,7 @@ function handlerProblem(pid: string): UpgradeTarget | undefined {
   const caught = BigInt(`0x${statusField(pid, 'SigCgt') ?? '0'}`);
   if (((caught >> BigInt(constants.signals.SIGUSR2 - 1)) & 1n) === 1n) return undefined;
   return {
-    problem: `process ${pid} does not accept the request now: it is starting, has already been asked, or is an offline command`,
+    problem: `process ${pid} cannot accept the request now: it is starting, has already been signalled, or is an offline command`,
   };
 }
 

@@ -155,7 +155,7 @@ export class KvClient implements AsyncDisposable {
     options?: KvCallOptions,
   ): Promise<{ readonly revision: Revision; readonly prev: (KeyValue & KvText) | undefined }> {
     const { revision, result } = await this.#mutate(mutationOf({ kind: 'put', key, value, prevKv: true }), options);
-    assert(result.kind === 'put', 'a put is answered as one');
+    assert(result.kind === 'put', 'a put must return a put result');
     return { revision, prev: result.prev && entryOf(result.prev) };
   }
 
@@ -169,7 +169,7 @@ export class KvClient implements AsyncDisposable {
     const { limit = 0, keysOnly = false, consistency = 'linearizable' } = options;
     const query = { ...rangeOf(keys), limit, keysOnly, countOnly: false };
     const { revision, result } = await this.#read({ kind: 'read', query, consistency }, options);
-    assert(result.kind === 'range', 'a range is answered as one');
+    assert(result.kind === 'range', 'a range request must return a range result');
     return { revision, kvs: result.kvs.map(entryOf), more: result.more, count: result.count };
   }
 
@@ -179,7 +179,7 @@ export class KvClient implements AsyncDisposable {
     options?: KvCallOptions,
   ): Promise<{ readonly revision: Revision; readonly deleted: number }> {
     const { revision, result } = await this.#mutate({ kind: 'delete', ...rangeOf(keys), prevKv: false }, options);
-    assert(result.kind === 'delete', 'a delete is answered as one');
+    assert(result.kind === 'delete', 'a delete must return a delete result');
     return { revision, deleted: result.deleted };
   }
 
@@ -215,7 +215,7 @@ export class KvClient implements AsyncDisposable {
     options?: KvCallOptions,
   ): Promise<KvTxnAnswer> {
     const { revision, result } = await this.#mutate(mutationOf({ kind: 'txn', compares, success, failure }), options);
-    assert(result.kind === 'txn', 'a transaction is answered as one');
+    assert(result.kind === 'txn', 'a transaction must return a transaction result');
     return { revision, succeeded: result.succeeded, results: result.results.map(resultOf) };
   }
 
@@ -349,7 +349,7 @@ export class KvClient implements AsyncDisposable {
   async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
     const opening = lane.session(async () => {
       const { result } = await this.#ask({ kind: 'openSession' }, tryWithin(deadline.tryMs));
-      assert(result.kind === 'session', 'a session is answered as one');
+      assert(result.kind === 'session', 'opening a session must return a session result');
       return result.session;
     });
     return await deadline.within(

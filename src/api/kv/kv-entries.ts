@@ -52,7 +52,7 @@ export function resultOf(result: KvResult): KvOperationResult {
     case 'delete':
       return { ...result, prevs: result.prevs.map(entryOf) };
     default:
-      assert(result.kind === 'range', 'a transaction holds puts, deletes and ranges');
+      assert(result.kind === 'range', 'a transaction must contain only puts, deletes and ranges');
       return { ...result, kvs: result.kvs.map(entryOf) };
   }
 }

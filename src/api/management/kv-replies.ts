@@ -90,7 +90,7 @@ function rangeResult({ kvs, more, count }: KvRangeResponse__Output): KvResult {
 
 function partResult({ put, delete: remove, range }: KvOperationResult__Output): KvResult {
   if (put) return putResult(put);
-  return remove ? deleteResult(remove) : rangeResult(present(range, 'a result is one of three'));
+  return remove ? deleteResult(remove) : rangeResult(present(range, 'a result must be a put, delete or range result'));
 }
 
 function keyValueOf({ key, value, createRevision, modRevision, version }: KvPair__Output): KeyValue {

@@ -172,7 +172,7 @@ export type ClusterEffect =
       readonly to: MemberId;
       readonly endpoint: Endpoint;
       readonly bytes: Uint8Array;
-      readonly when?: 'soon' | undefined | undefined;
+      readonly when?: 'soon' | undefined;
     }
   | { readonly kind: 'persist'; readonly batch: PersistBatch }
   | {

@@ -276,14 +276,17 @@ export class EtcdLog implements RaftReadings {
   }
 
   check(): void {
-    assert(this.#commitIndex <= this.lastIndex, 'I-9: the commit index is inside the log');
-    assert(this.#commitIndex === this.#tail.lastIndex, 'the commit index is that of the last entry read');
-    assert(this.#leadership === undefined || this.#leadership.term === this.#term, 'a leader leads its own term');
+    assert(this.#commitIndex <= this.lastIndex, 'I-9: the commit index must be within the log');
+    assert(this.#commitIndex === this.#tail.lastIndex, 'the commit index must equal the index of the last entry read');
+    assert(
+      this.#leadership === undefined || this.#leadership.term === this.#term,
+      "a leader's term must be the current term",
+    );
   }
 
   /** Writes an image of the state to etcd, and deletes the entries before it. Only if {@link takesImage}. */
   keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
-    assert(this.takesImage, 'a leader writes one image at a time');
+    assert(this.takesImage, 'a leader must write only one image at a time');
     this.#leadership?.writer.keepImage(meta, bytes, now);
   }
 

@@ -127,7 +127,8 @@ export function decodeImageHeader(value: Uint8Array): ImageHeader {
   const lastLog = { index: reader.varint() as LogIndex, term: reader.varint() as Term };
   const header = { lastLog, pieces: reader.varint(), crc: reader.u32() };
   reader.end();
-  if (header.pieces < 1 || header.pieces > PIECES_MAX) throw new DecodeError(`an image of ${header.pieces} pieces`);
+  if (header.pieces < 1 || header.pieces > PIECES_MAX)
+    throw new DecodeError(`invalid number of image pieces: ${header.pieces}`);
   return header;
 }
 

@@ -82,7 +82,7 @@ export class Cells {
 
   pageOf(address: CellAddress): Page {
     const page = this.#pages[address >>> PLACE_BITS];
-    assert(page !== undefined, 'the cell is in use');
+    assert(page !== undefined, 'the cell must be in use');
     return page;
   }
 
@@ -100,7 +100,7 @@ export class Cells {
     const capacity = cellBytes > SHARED_BYTES_MAX ? 1 : Math.floor(wanted / cellBytes) || 1;
     const buffer = new ArrayBuffer(capacity * cellBytes);
     const number = this.#unusedNumbers.pop() ?? this.#pages.length;
-    assert(number < PAGES_MAX, 'the limit for keys and values keeps the number of pages in bounds');
+    assert(number < PAGES_MAX, "the number of pages must stay within the bound that the store's size limit implies");
     const page: CellPage = {
       bytes: new Uint8Array(buffer),
       words: new Uint32Array(buffer),

@@ -135,7 +135,7 @@ export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage>
 function readSessions(reader: ByteReader): Pick<KvImage, 'sessions' | 'trace'> {
   const trace = reader.u32();
   const count = reader.varint();
-  if (count > SESSIONS_MAX) throw new DecodeError(`${count} sessions in an image`);
+  if (count > SESSIONS_MAX) throw new DecodeError(`too many sessions in an image: ${count}`);
   const sessions: Session[] = [];
   for (let i = 0; i < count; i++) sessions.push(readSession(reader));
   reader.end();
@@ -192,7 +192,7 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
   const [compacted, from, written] = [reader.varint(), reader.varint(), reader.varint()];
   const limits = readLimits(reader);
   const markCount = reader.varint();
-  if (markCount > MARKS_MAX) throw new DecodeError(`${markCount} marks of history in an image`);
+  if (markCount > MARKS_MAX) throw new DecodeError(`too many history marks in an image: ${markCount}`);
   const marks: Mark[] = [];
   for (let i = 0; i < markCount; i++)
     marks.push({ revision: reader.varint(), timeMs: reader.varint(), written: reader.varint() });
@@ -239,7 +239,7 @@ function readSession(reader: ByteReader): Session {
   const ackedBelow = reader.varint();
   const lastActiveMs = reader.varint();
   const count = reader.varint();
-  if (count > REPLIES_MAX) throw new DecodeError(`${count} answers of one session in an image`);
+  if (count > REPLIES_MAX) throw new DecodeError(`too many replies for one session in an image: ${count}`);
   const replies = new Map<number, KvReply>();
   for (let i = 0; i < count; i++) replies.set(reader.varint(), readReply(reader));
   return { id, ackedBelow, lastActiveMs, replies };

@@ -138,7 +138,7 @@ export class Kv {
 
   /** For clients of etcd: a range, or a transaction that only reads. A result beyond the limits is refused. */
   read(operation: StoreOperation, limits: ResultLimits = new ResultLimits()): KvReply {
-    assert(isReadOnly(operation), 'what changes the store goes through the log');
+    assert(isReadOnly(operation), 'requests that change the store must go through the log');
     const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
     return this.#answerRead(readStore(this.#keys, operation, budget), budget, limits);
   }
@@ -377,6 +377,6 @@ export class Kv {
 
 /** The index of the entry and the position in it. It stays a safe integer, and so repeats after 2^43 entries. */
 function sessionIdOf(index: LogIndex, at: number): number {
-  assert(at < KV_BATCH_ITEMS_MAX, 'a batch is within its limit');
+  assert(at < KV_BATCH_ITEMS_MAX, 'a batch must not exceed its size limit');
   return (index % (2 ** 53 / KV_BATCH_ITEMS_MAX)) * KV_BATCH_ITEMS_MAX + at;
 }

@@ -56,7 +56,11 @@ export class Sessions {
   open(id: number, timeMs: number): Refused | undefined {
     if (this.#sessions.size >= SESSIONS_MAX) this.expire(timeMs, SPARE_AFTER_MS);
     if (this.#sessions.size >= SESSIONS_MAX)
-      return { kind: 'refused', code: 'SESSIONS_FULL', reason: `there are ${SESSIONS_MAX} sessions already` };
+      return {
+        kind: 'refused',
+        code: 'SESSIONS_FULL',
+        reason: `the limit of ${SESSIONS_MAX} sessions has been reached`,
+      };
     this.#sessions.set(id, { id, ackedBelow: 0, lastActiveMs: timeMs, replies: new Map() });
     this.#mix(id, 1);
     return undefined;
@@ -88,11 +92,11 @@ export class Sessions {
     this.#touch(session, timeMs);
     this.#acknowledge(session, ackedBelow);
     if (seq < session.ackedBelow)
-      return { kind: 'refused', code: 'SESSION_STALE', reason: `request ${seq} was acknowledged already` };
+      return { kind: 'refused', code: 'SESSION_STALE', reason: `request ${seq} was already acknowledged` };
     const held = session.replies.get(seq);
     if (held !== undefined) return held;
     if (session.replies.size < REPLIES_MAX) return undefined;
-    return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are not acknowledged` };
+    return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are still unacknowledged` };
   }
 
   /** Returns whether the request was applied before, and its reply is still stored. */

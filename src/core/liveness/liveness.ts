@@ -38,7 +38,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
 
   /** `config` has passed `validateLivenessConfig`. */
   constructor(config: LivenessConfig, secret: Uint8Array) {
-    assert(secret.length >= LIVENESS_SECRET_BYTES, 'a liveness secret has at least 32 bytes');
+    assert(secret.length >= LIVENESS_SECRET_BYTES, 'a liveness secret must have at least 32 bytes');
     this.#config = config;
     this.#secret = secret;
     this.#limiter = new EchoLimiter(config.echoesPerSourceMax);
@@ -80,7 +80,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       const id = this.#deadlines.popDue(now);
       if (id === undefined) return;
       const peer = this.#peers.get(id);
-      assert(peer !== undefined, 'a deadline belongs to a watched peer');
+      assert(peer !== undefined, 'a deadline must belong to a watched peer');
       this.#report(peer, peer.judge(now), effects);
       if (peer.isProbeDue(now)) this.#probe(peer, now, effects);
       this.#deadlines.set(id, peer.wakeAt);
@@ -96,14 +96,20 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     for (const peer of this.#peers.values()) {
       peer.check();
       if (peer.alive) alive += 1;
-      assert(this.#deadlines.deadlineOf(peer.id) === peer.wakeAt, 'every watched peer has its deadline in the heap');
+      assert(
+        this.#deadlines.deadlineOf(peer.id) === peer.wakeAt,
+        'every watched peer must have its deadline in the heap',
+      );
       assert(
         this.#byAddress.get(addressKey(peer.endpoint))?.has(peer) === true,
-        'every watched peer is found by address',
+        'every watched peer must be indexed by its address',
       );
     }
-    assert(this.#deadlines.size === this.#peers.size, 'only watched peers have deadlines');
-    assert(this.#stats.watched === this.#peers.size && this.#stats.alive === alive, 'the counts match the peers');
+    assert(this.#deadlines.size === this.#peers.size, 'only watched peers may have deadlines');
+    assert(
+      this.#stats.watched === this.#peers.size && this.#stats.alive === alive,
+      'the status counts must match the peers',
+    );
   }
 
   #watch(id: string, endpoint: Endpoint, now: MonotonicMs, effects: LivenessEffect[]): void {

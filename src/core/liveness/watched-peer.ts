@@ -131,10 +131,10 @@ export class WatchedPeer {
 
   check(): void {
     const { retries, probesKeptMax } = this.#config;
-    assert(Math.abs(this.#counter) <= retries, 'the counter of a peer stays within plus and minus retries');
-    assert(!this.#alive || this.#counter < retries, 'a peer at the limit is dead');
-    assert(this.#alive || this.#counter > 0, 'a peer at zero is alive');
-    assert(this.#probes.length <= probesKeptMax, 'the open probes are bounded');
+    assert(Math.abs(this.#counter) <= retries, "a peer's counter must stay between -retries and +retries");
+    assert(!this.#alive || this.#counter < retries, 'a peer whose counter is at the limit must be dead');
+    assert(this.#alive || this.#counter > 0, 'a peer whose counter is zero must be alive');
+    assert(this.#probes.length <= probesKeptMax, 'the number of pending probes must not exceed its limit');
   }
 
   /** True if the peer is dead by this miss. */

@@ -139,7 +139,7 @@ function reject(state: RaftState, from: MemberId, message: AppendReq): void {
 }
 
 function truncateFrom(state: RaftState, index: LogIndex): void {
-  assert(index > state.commitIndex, 'I-21: committed entries are never truncated');
+  assert(index > state.commitIndex, 'I-21: committed entries must never be truncated');
   const before = state.log.latest;
   state.outbox.markTruncated(index);
   state.log.truncateFrom(index);

@@ -139,7 +139,7 @@ export class Leadership {
 
   propose(requestId: RequestId, items: readonly Uint8Array[]): void {
     const state = this.#state;
-    assert(items.length > 0, 'a proposal has items');
+    assert(items.length > 0, 'a proposal must not be empty');
     const refusal = this.#proposalRefusal(items);
     if (refusal !== undefined) {
       state.counters.proposalsRefused += 1;
@@ -366,21 +366,27 @@ export class Leadership {
   check(): void {
     const { log, config, commitIndex, configuration, outbox } = this.#state;
     for (const peer of this.#peers) peer.check(log.lastIndex, config);
-    assert(this.#selfMatch <= outbox.durableIndex, 'I-12: what a leader counts of itself is durable');
+    assert(
+      this.#selfMatch <= outbox.durableIndex,
+      'I-12: a leader must count only its durable entries towards a quorum',
+    );
     assert(
       log.termAt(this.noopIndex) === this.#state.term || this.noopIndex < log.firstIndex,
-      'I-2: a leader keeps its own entries',
+      'I-2: a leader must not remove its own entries',
     );
     assert(
       log.configurationsBetween(Math.max(commitIndex, this.noopIndex) as LogIndex, log.lastIndex).length <= 1,
-      'I-15: a leader has one configuration under way at a time',
+      'I-15: a leader must have at most one configuration change in progress',
     );
     const members = membersOf(configuration).filter((member) => member !== this.#state.self);
     assert(
       members.every((member) => this.#byId.has(member)),
-      'every member has its progress',
+      'every member must have a progress record',
     );
-    assert(this.#proposals.length <= config.waitingRequestsMax, 'I-24: waiting proposals are bounded');
+    assert(
+      this.#proposals.length <= config.waitingRequestsMax,
+      'I-24: the number of pending proposals must not exceed its limit',
+    );
   }
 
   #append(kind: EntryKind, data: Uint8Array): LogIndex {

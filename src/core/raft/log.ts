@@ -38,7 +38,10 @@ export class Log {
       }
     }
     for (const entry of entries) this.append(entry);
-    assert(meta === undefined || this.lastIndex >= meta.lastLog.index, 'a recovered log reaches its snapshot');
+    assert(
+      meta === undefined || this.lastIndex >= meta.lastLog.index,
+      'a recovered log must extend at least to its snapshot',
+    );
   }
 
   get firstIndex(): LogIndex {
@@ -72,13 +75,13 @@ export class Log {
 
   /** The newest configuration, committed or not: the one that counts for every quorum. */
   get latest(): ConfigurationRecord {
-    return present(this.#configurations.at(-1), 'there is always a configuration');
+    return present(this.#configurations.at(-1), 'the log must always have a configuration');
   }
 
   /** The newest configuration at or below `index`. */
   configurationAt(index: LogIndex): ConfigurationRecord {
     const record = this.#configurations.findLast((candidate) => candidate.index <= index);
-    return record ?? present(this.#configurations[0], 'there is always a configuration');
+    return record ?? present(this.#configurations[0], 'the log must always have a configuration');
   }
 
   /** Configurations in (`after`, `through`], ascending. */
@@ -97,12 +100,12 @@ export class Log {
   }
 
   entryAt(index: number): Entry {
-    return present(this.#entries[index - this.#base.index - 1], `entry ${index} is in the log`);
+    return present(this.#entries[index - this.#base.index - 1], `entry ${index} must be in the log`);
   }
 
   /** Entries of [`from`, `to`]. */
   slice(from: number, to: number): Entry[] {
-    assert(from > this.#base.index && to <= this.lastIndex, 'a slice is inside the log');
+    assert(from > this.#base.index && to <= this.lastIndex, 'a slice must be within the log');
     return this.#entries.slice(from - this.#base.index - 1, to - this.#base.index);
   }
 
@@ -125,9 +128,9 @@ export class Log {
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.lastIndex + 1, 'I-10: entries are contiguous');
-    assert(entry.term >= this.lastLog.term, 'I-10: terms in a log do not fall');
-    assert(Number.isSafeInteger(entry.index), 'an index is a safe integer');
+    assert(entry.index === this.lastIndex + 1, 'I-10: entries must be contiguous');
+    assert(entry.term >= this.lastLog.term, 'I-10: terms in a log must not decrease');
+    assert(Number.isSafeInteger(entry.index), 'an index must be a safe integer');
     this.#bytesThrough.push(this.#bytesAt(this.lastIndex) + entrySize(entry));
     this.#entries.push(entry);
     // The snapshot already includes configurations up to its index.
@@ -138,7 +141,7 @@ export class Log {
 
   /** Drops `index` and all after it. */
   truncateFrom(index: LogIndex): void {
-    assert(index > this.#base.index, 'I-21: the compacted prefix is never truncated');
+    assert(index > this.#base.index, 'I-21: the compacted prefix must never be truncated');
     this.#entries.length = index - this.#base.index - 1;
     this.#bytesThrough.length = this.#entries.length;
     while (this.#configurations.length > 1 && this.latest.index >= index) this.#configurations.pop();
@@ -146,14 +149,14 @@ export class Log {
 
   /** A snapshot through `meta.lastLog` is durable; entries before `firstIndex` are dropped. */
   compact(meta: SnapshotMeta, firstIndex: LogIndex): void {
-    assert(meta.lastLog.index <= this.lastIndex, 'a snapshot is taken of what is in the log');
-    assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot is no older than the one before it');
+    assert(meta.lastLog.index <= this.lastIndex, 'a snapshot must end at an entry of the log');
+    assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot must not be older than the previous one');
     this.#snapshot = meta;
     // Entries that no snapshot includes stay: a follower could not get them otherwise.
     const first = Math.min(firstIndex, this.snapshotIndex + 1);
     if (first <= this.firstIndex) return;
     const base = {
-      term: present(this.termAt(first - 1), 'the new base is in the log'),
+      term: present(this.termAt(first - 1), 'the new base must be within the log'),
       index: (first - 1) as LogIndex,
     };
     const count = base.index - this.#base.index;
@@ -178,7 +181,7 @@ export class Log {
     let high = Math.min(limit, this.lastIndex);
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if (present(this.termAt(middle), 'the search stays inside the log') <= term) low = middle;
+      if (present(this.termAt(middle), 'the search must stay within the log') <= term) low = middle;
       else high = middle - 1;
     }
     return low as LogIndex;
@@ -206,6 +209,6 @@ export class Log {
   #bytesAt(index: number): number {
     return index <= this.#base.index
       ? this.#baseBytes
-      : present(this.#bytesThrough[index - this.#base.index - 1], 'bytes of an entry');
+      : present(this.#bytesThrough[index - this.#base.index - 1], 'an entry must have a recorded size');
   }
 }

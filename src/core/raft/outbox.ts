@@ -122,28 +122,31 @@ export class Outbox {
   /** The oldest batch is durable: what waited for it, and the term in which it was written. */
   persisted(batchSeq: number): { readonly underTerm: Term; readonly held: readonly Held[] } {
     const batch = this.#inFlight.shift();
-    assert(batch !== undefined && batch.batchSeq === batchSeq, 'batches become durable in the order they were given');
+    assert(
+      batch !== undefined && batch.batchSeq === batchSeq,
+      'batches must become durable in the order in which they were submitted',
+    );
     this.#durable = Math.max(this.#durable, batch.lastIndex) as LogIndex;
     return { underTerm: batch.underTerm, held: batch.held };
   }
 
   /** A snapshot has replaced the log, durably. */
   resetTo(index: LogIndex): void {
-    assert(this.#truncateFrom === undefined, 'an install waits for pending writes');
+    assert(this.#truncateFrom === undefined, 'a snapshot install must wait for pending writes');
     this.#handed = index;
     this.#durable = index;
     for (const batch of this.#inFlight) batch.lastIndex = Math.min(batch.lastIndex, index) as LogIndex;
   }
 
   check(): void {
-    assert(this.#durable <= this.#handed, 'only what storage was given is durable');
-    assert(this.#handed <= this.#log.lastIndex, 'storage was given nothing beyond the log');
+    assert(this.#durable <= this.#handed, 'only entries that were submitted to storage can be durable');
+    assert(this.#handed <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
     // Also after a truncation: it comes with a newer term, which must be written.
-    assert(this.#held.length === 0 || this.hasUnwritten, 'what waits for a write has one to wait for');
+    assert(this.#held.length === 0 || this.hasUnwritten, 'effects may wait for a write only while one is pending');
     const seqs = this.#inFlight.map((batch) => batch.batchSeq);
     assert(
       seqs.every((seq, i) => seq === this.#nextSeq - seqs.length + i),
-      'batch numbers have no gap',
+      'batch numbers must be consecutive',
     );
   }
 }

@@ -142,10 +142,13 @@ export class Progress {
   }
 
   check(lastIndex: LogIndex, limits: WindowLimits): void {
-    assert(this.match < this.next, 'I-11: match is below next');
-    assert(this.next <= lastIndex + 1, 'next is at most one beyond the log');
-    assert(this.#inFlight.length <= limits.inflightMessagesMax, 'I-24: the window holds');
-    assert(this.state.kind === 'replicate' || this.#inFlight.length === 0, 'only replication has a window');
+    assert(this.match < this.next, 'I-11: the match index must be below the next index');
+    assert(this.next <= lastIndex + 1, 'the next index must be at most one past the end of the log');
+    assert(this.#inFlight.length <= limits.inflightMessagesMax, 'I-24: the in-flight window must not exceed its limit');
+    assert(
+      this.state.kind === 'replicate' || this.#inFlight.length === 0,
+      'only a peer in the replicate state may have messages in flight',
+    );
   }
 
   #clearWindow(): void {

@@ -12,7 +12,7 @@ export function majorityOf(count: number): number {
 
 /** The largest value that a majority of each half has reached. Decides the commit index, and the newest round that a quorum has echoed. */
 export function quorumValue(configuration: Configuration, reached: (member: MemberId) => number): number {
-  assert(configuration.voters.length > 0, 'a configuration has voters');
+  assert(configuration.voters.length > 0, 'a configuration must have at least one voter');
   const incoming = majorityValue(configuration.voters, reached);
   if (!isJoint(configuration)) return incoming;
   return Math.min(incoming, majorityValue(configuration.votersOutgoing, reached));

@@ -161,20 +161,26 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
   check(): void {
     const { log, outbox, commitIndex, emittedIndex, appliedIndex, role, counters, term } = this.#state;
     outbox.check();
-    assert(log.lastLog.term <= term, 'I-10: the last term in the log is at most the current one');
-    assert(appliedIndex <= emittedIndex, 'I-9: only what was emitted is applied');
+    assert(log.lastLog.term <= term, 'I-10: the last term in the log must not exceed the current term');
+    assert(appliedIndex <= emittedIndex, 'I-9: only emitted entries may be applied');
     assert(
       emittedIndex <= Math.min(commitIndex, outbox.durableIndex),
-      'I-9: only what is committed and durable is emitted',
+      'I-9: only committed and durable entries may be emitted',
     );
-    assert(commitIndex <= log.lastIndex, 'I-9: the commit index is inside the log');
-    assert(log.snapshotIndex <= emittedIndex && log.baseIndex <= log.snapshotIndex, 'I-9: the log meets its snapshot');
-    assert(this.#state.config.batchesInFlightMax >= outbox.batchesInFlight, 'I-24: batches in flight are bounded');
+    assert(commitIndex <= log.lastIndex, 'I-9: the commit index must be within the log');
+    assert(
+      log.snapshotIndex <= emittedIndex && log.baseIndex <= log.snapshotIndex,
+      'I-9: there must be no gap between the snapshot and the log',
+    );
+    assert(
+      this.#state.config.batchesInFlightMax >= outbox.batchesInFlight,
+      'I-24: the number of batches in flight must not exceed its limit',
+    );
     const waiting = this.#forwarded.count + (this.#state.handover?.requestIds.length ?? 0);
     const leading = role.kind === 'leader' ? role.waitingCount : 0;
     assert(
       counters.requestsTaken - counters.requestsAnswered === waiting + leading,
-      'I-22: every request gets one answer',
+      'I-22: every request must get exactly one reply',
     );
     if (role.kind === 'leader') role.check();
   }
@@ -242,7 +248,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
       case 'applied':
         assert(
           input.index >= state.appliedIndex && input.index <= state.emittedIndex,
-          'I-7: applying goes forward, through what was emitted',
+          'I-7: the applied index must advance, and only over emitted entries',
         );
         state.appliedIndex = input.index;
         return;

@@ -13,7 +13,7 @@ export interface ReceivedSnapshot {
 
 /** A snapshot of applied state is durable here: entries before `firstIndex` may go. */
 export function onCompacted(state: RaftState, meta: SnapshotMeta, firstIndex: LogIndex): void {
-  assert(meta.lastLog.index <= state.emittedIndex, 'a snapshot holds what was committed and applied');
+  assert(meta.lastLog.index <= state.emittedIndex, 'a snapshot must contain only committed and applied entries');
   // Meanwhile a newer snapshot has replaced the log.
   if (meta.lastLog.index < state.log.snapshotIndex) return;
   state.log.compact(meta, firstIndex);
@@ -46,8 +46,11 @@ export function beginInstall(state: RaftState): void {
 /** The snapshot has replaced the log, durably; term and vote are unchanged. */
 export function onSnapshotInstalled(state: RaftState, meta: SnapshotMeta): void {
   const { index } = meta.lastLog;
-  assert(state.install?.meta.lastLog.index === index, 'only the install that was asked for is reported');
-  assert(index >= state.commitIndex, 'I-21: an install never lowers the commit index');
+  assert(
+    state.install?.meta.lastLog.index === index,
+    'only the requested snapshot install may be reported as complete',
+  );
+  assert(index >= state.commitIndex, 'I-21: installing a snapshot must not lower the commit index');
   state.install = undefined;
   state.log.resetTo(meta);
   state.outbox.resetTo(index);

@@ -103,7 +103,10 @@ export class RaftState {
     this.vote = recovered.hardState.vote;
     this.#announcedTerm = this.term;
     this.#commitHint = recovered.commitHint;
-    assert(this.log.lastLog.term <= this.term, 'I-10: the last term in a recovered log is at most the current one');
+    assert(
+      this.log.lastLog.term <= this.term,
+      'I-10: the last term in a recovered log must not exceed the current term',
+    );
     this.commitIndex = this.log.snapshotIndex;
     this.emittedIndex = this.commitIndex;
     this.appliedIndex = this.commitIndex;
@@ -184,9 +187,9 @@ export class RaftState {
   adoptTerm(term: Term, vote: MemberId | null): void {
     assert(
       term > this.term || (term === this.term && (this.vote === null || this.vote === vote)),
-      'I-8: one vote per term',
+      'I-8: a node must vote at most once per term',
     );
-    assert(Number.isSafeInteger(term), 'a term is a safe integer');
+    assert(Number.isSafeInteger(term), 'a term must be a safe integer');
     if (term === this.term && vote === this.vote) return;
     this.term = term;
     this.vote = vote;
@@ -196,8 +199,8 @@ export class RaftState {
   /** Changes the role and reports it. */
   setRole(role: Role): void {
     const from = this.role.kind;
-    assert(!(from === 'leader' && role.kind === 'candidate'), 'a leader does not campaign');
-    assert(role.kind !== 'leader' || from === 'candidate', 'only a candidate becomes leader');
+    assert(!(from === 'leader' && role.kind === 'candidate'), 'a leader must not campaign');
+    assert(role.kind !== 'leader' || from === 'candidate', 'only a candidate may become the leader');
     this.role = role;
     if (from !== role.kind) this.notify({ kind: 'roleChanged', role: role.kind satisfies RaftRole, term: this.term });
     const leader = this.leader;
@@ -244,7 +247,10 @@ export class RaftState {
 
   /** Raises the commit index and reports the configurations that are committed by it. */
   commitTo(index: LogIndex): void {
-    assert(index >= this.commitIndex && index <= this.log.lastIndex, 'I-7: the commit index rises, within the log');
+    assert(
+      index >= this.commitIndex && index <= this.log.lastIndex,
+      'I-7: the commit index must increase and stay within the log',
+    );
     const settled = this.log.configurationsBetween(this.commitIndex, index);
     if (index > this.commitIndex) {
       this.stalls = 0;

@@ -30,7 +30,7 @@ export function onPreVoteReq(
 ): void {
   const refusal =
     message.nextTerm <= state.term
-      ? 'the term is not new'
+      ? 'the term is not newer'
       : (logRefusal(state, message.lastLog, caution) ?? bondRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
@@ -69,16 +69,16 @@ function voteRefusal(
   message: VoteReq,
   caution: Caution | undefined,
 ): string | undefined {
-  if (message.term < state.term) return 'the term is over';
-  if (state.vote !== null && state.vote !== from) return 'the vote of this term is given';
+  if (message.term < state.term) return 'the term is stale';
+  if (state.vote !== null && state.vote !== from) return 'already voted in this term';
   if (state.leader !== undefined) return 'this term has a leader';
   // Checked at equal terms too: a late refusal may have raised our term during a running lease (P-74).
-  if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'a leader was heard lately';
+  if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'recently heard from a leader';
   return logRefusal(state, message.lastLog, caution);
 }
 
 function bondRefusal(state: RaftState): string | undefined {
-  return state.isBoundToLeader ? 'a leader was heard lately' : undefined;
+  return state.isBoundToLeader ? 'recently heard from a leader' : undefined;
 }
 
 function logRefusal(state: RaftState, lastLog: LogId, caution: Caution | undefined): string | undefined {

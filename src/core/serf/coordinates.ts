@@ -107,9 +107,10 @@ export class Coordinates {
   }
 
   check(isMember: (name: string) => boolean): void {
-    for (const name of this.#cache.keys()) assert(isMember(name), 'coordinates are kept of members only');
-    for (const name of this.#latencies.keys()) assert(this.#cache.has(name), 'latencies are kept of measured members');
-    assert(isFiniteCoordinate(this.#own), 'the own coordinate is made of numbers');
+    for (const name of this.#cache.keys()) assert(isMember(name), 'coordinates must be stored only for members');
+    for (const name of this.#latencies.keys())
+      assert(this.#cache.has(name), 'latencies must be stored only for members that were measured');
+    assert(isFiniteCoordinate(this.#own), "this node's coordinate must be finite");
   }
 
   #median(name: string, seconds: number): number {

@@ -43,6 +43,6 @@ export class IntentBuffer {
   }
 
   check(): void {
-    assert(this.#intents.size <= this.#entriesMax, 'the intent buffer keeps its limit');
+    assert(this.#intents.size <= this.#entriesMax, 'the intent buffer must not exceed its limit');
   }
 }

@@ -69,7 +69,10 @@ export class KeyQueryHandler {
   }
 
   check(): void {
-    assert(this.#pending.size <= SAVES_MAX, 'changes that wait for the disk are bounded');
+    assert(
+      this.#pending.size <= SAVES_MAX,
+      'the number of keyring changes waiting for the disk must not exceed its limit',
+    );
   }
 
   #change(operation: Change, payload: Uint8Array | undefined, answer: AnswerKeys): void {

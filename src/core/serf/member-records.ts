@@ -249,23 +249,23 @@ export class MemberRecords {
       if (state !== 'alive' && state !== 'suspect') continue;
       present += 1;
       const record = this.#records.get(name);
-      assert(record !== undefined && isPresent(record), 'a member that SWIM holds present is recorded as present');
+      assert(record !== undefined && isPresent(record), 'a member that is present in SWIM must be recorded as present');
     }
     const recorded = [...this.#records.values()].filter(isPresent).length;
-    assert(recorded === present, 'a member recorded as present is so for SWIM');
+    assert(recorded === present, 'a member that is recorded as present must be present in SWIM');
   }
 
   check(): void {
     this.#intents.check();
-    assert(this.#records.size <= this.#config.membersMax, 'the member table keeps its limit');
+    assert(this.#records.size <= this.#config.membersMax, 'the member table must not exceed its limit');
     let present = 0;
     for (const [name, record] of this.#records) {
-      assert(record.name === name, 'a member is found under its name');
-      assert(record.status !== 'none', 'a known member has a status');
-      assert(this.clock.time > record.statusTime, 'the clock is later than every intent it has seen');
+      assert(record.name === name, 'a member must be indexed by its name');
+      assert(record.status !== 'none', 'a known member must have a status');
+      assert(this.clock.time > record.statusTime, 'the Lamport clock must be ahead of every intent that it has seen');
       if (isPresent(record)) present += 1;
     }
-    assert(this.#byAddress.size <= present, 'only present members are found by address');
+    assert(this.#byAddress.size <= present, 'only present members may be indexed by address');
   }
 
   #create(name: string, now: MonotonicMs): MemberRecord {
@@ -360,7 +360,7 @@ export class MemberRecords {
       if (victim === undefined || rank(record) < rank(victim)) victim = record;
       else if (rank(record) === rank(victim) && record.goneAt < victim.goneAt) victim = record;
     }
-    assert(victim !== undefined, 'there are more records than members present');
+    assert(victim !== undefined, 'there must be more records than present members');
     this.#erase(victim);
   }
 }

@@ -150,9 +150,9 @@ export class NameClaimExchange {
   }
 
   check(): void {
-    assert(this.#claimants.size <= CLAIMANTS_MAX, 'claimants are bounded');
+    assert(this.#claimants.size <= CLAIMANTS_MAX, 'the number of claimants must not exceed its limit');
     for (const { key, state } of this.#claimants.values())
-      assert(state !== 'mute' || this.#deadlines.has(key), 'a mute claimant has a deadline');
+      assert(state !== 'mute' || this.#deadlines.has(key), 'a claimant that has not responded must have a deadline');
   }
 
   get #ownRun(): string {

@@ -168,10 +168,13 @@ export class PendingQueries {
   }
 
   check(): void {
-    assert(this.#open.size === this.#keys.size, 'every open query is found by its responses');
-    assert(this.#open.size <= OPEN_QUERIES_MAX, 'open queries are bounded');
+    assert(this.#open.size === this.#keys.size, 'every open query must be indexed for its responses');
+    assert(this.#open.size <= OPEN_QUERIES_MAX, 'the number of open queries must not exceed its limit');
     for (const { acks, responses, answersMax } of this.#open.values())
-      assert(acks.size <= answersMax && responses.size <= answersMax, 'answers are bounded');
+      assert(
+        acks.size <= answersMax && responses.size <= answersMax,
+        'the number of responses must not exceed its limit',
+      );
   }
 
   #problemOf({ relayFactor, timeoutMs }: OwnQuery): string | undefined {

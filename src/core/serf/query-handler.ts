@@ -146,7 +146,7 @@ export class QueryHandler {
 
   check(): void {
     this.#recent.check();
-    assert(this.#unanswered.size <= UNANSWERED_MAX, 'unanswered queries are bounded');
+    assert(this.#unanswered.size <= UNANSWERED_MAX, 'the number of unanswered queries must not exceed its limit');
   }
 
   #answer(query: Query, now: MonotonicMs, send: SendDirect): void {

@@ -23,7 +23,7 @@ export class QueueWatch {
   }
 
   start(now: MonotonicMs): void {
-    assert(this.#nextAt === Number.POSITIVE_INFINITY, 'the queues are watched once');
+    assert(this.#nextAt === Number.POSITIVE_INFINITY, 'queue monitoring must start only once');
     this.#nextAt = now + this.#options.config.queueCheckIntervalMs;
   }
 

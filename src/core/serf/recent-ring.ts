@@ -59,8 +59,8 @@ export class RecentRing<Item> {
   check(): void {
     this.#slots.forEach((slot, at) => {
       if (slot === undefined) return;
-      assert(slot.lamportTime % this.#limits.times === at, 'a slot holds items of its own Lamport time');
-      assert(slot.items.length <= this.#limits.itemsPerTime, 'a slot keeps its limit');
+      assert(slot.lamportTime % this.#limits.times === at, 'a slot must hold only items with its Lamport time');
+      assert(slot.items.length <= this.#limits.itemsPerTime, 'a slot must not exceed its limit');
     });
   }
 }

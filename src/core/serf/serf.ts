@@ -91,7 +91,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
 
   constructor({ config, random, mergeFilter, ownClaim }: SerfOptions) {
     const problems = validateSerfConfig(config);
-    assert(problems.length === 0, `the configuration was validated: ${problems.join('; ')}`);
+    assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
     this.#random = random;
     this.#coordinates = config.hasCoordinates ? new Coordinates(config.swim.name, random) : undefined;
@@ -271,7 +271,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     this.#broadcasts.check();
     this.#conflicts.exchange.check();
     this.#coordinates?.check((name) => this.#memberRecords.get(name) !== undefined);
-    assert(this.#swimEffects.length === 0, 'every effect of SWIM was handled');
+    assert(this.#swimEffects.length === 0, 'every SWIM effect must be handled');
     this.#memberRecords.checkPresence(this.#swim.members());
   }
 
@@ -421,7 +421,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
 
   #onSwimReply(id: RequestId, outcome: SwimOutcome, now: MonotonicMs): void {
     const call = this.#calls.get(id);
-    assert(call !== undefined, 'a reply of SWIM belongs to a request');
+    assert(call !== undefined, 'a SWIM reply must belong to a request');
     this.#calls.delete(id);
     switch (call.kind) {
       case 'join':
@@ -438,7 +438,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   }
 
   #onJoined(requestId: RequestId, outcome: SwimOutcome, now: MonotonicMs): void {
-    assert(outcome.kind !== 'left', 'a join does not end in a leave');
+    assert(outcome.kind !== 'left', 'a join must not complete with a leave result');
     const isIn = outcome.kind === 'joined' && outcome.count > 0;
     if (isIn && !this.isLeaving) this.#messageHandler.announceJoin(now);
     this.#reply(requestId, outcome);

@@ -121,9 +121,9 @@ export class TagFetcher {
   }
 
   check(): void {
-    assert(this.#open >= 0 && this.#open <= OPEN_MAX, 'few requests are open at a time');
-    assert(this.#fresh.length === 0, 'every turn ends with a time for everything wanted');
-    assert(this.#waiting.size <= this.#wants.size, 'what is waited for is wanted');
+    assert(this.#open >= 0 && this.#open <= OPEN_MAX, 'the number of open tag requests must not exceed its limit');
+    assert(this.#fresh.length === 0, 'every wanted tag set must be scheduled by the end of a turn');
+    assert(this.#waiting.size <= this.#wants.size, 'every awaited tag set must still be wanted');
   }
 
   #add(want: Want): void {

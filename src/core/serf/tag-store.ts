@@ -82,7 +82,7 @@ export class TagStore {
   /** Sets our own tags, and returns the part that gossip carries. They must have passed {@link checkTags}. */
   setOwn(tags: ReadonlyMap<string, string>): Uint8Array {
     const problem = checkTags(tags, this.#host.bytesMax);
-    assert(problem === undefined, problem ?? 'tags can be published');
+    assert(problem === undefined, problem ?? 'the tags must be publishable');
     const { meta, digest } = gossipedTags(tags);
     this.#own = new Map(tags);
     this.#ownDigest = digest;
@@ -151,8 +151,8 @@ export class TagStore {
     this.#fetcher.check();
     let bytes = 0;
     for (const { digest } of this.#held.values()) bytes += digest.size;
-    assert(bytes === this.#heldBytes, 'bytes of held sets are counted');
-    assert(bytes <= this.#host.heldBytesMax, 'held sets keep their limit');
+    assert(bytes === this.#heldBytes, 'the byte count must match the stored tag sets');
+    assert(bytes <= this.#host.heldBytesMax, 'the stored tag sets must not exceed their limit');
   }
 
   #readSelf(gossiped: ReadonlyMap<string, string>): TagReading {

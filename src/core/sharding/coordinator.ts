@@ -420,7 +420,7 @@ export class Coordinator {
       const status = statuses[placeOf(this.#maps.active?.owners ?? [], loser)];
       assert(
         status !== undefined && status !== 'pinned',
-        'SO-10: no proposal takes from an owner that would have to be waited for',
+        'SO-10: a proposal must not take shards from an owner that it would have to wait for',
       );
     }
   }
@@ -450,7 +450,7 @@ export class Coordinator {
   }
 
   #append(command: WrittenShardCommand, now: number, effects: ShardingEffect[]): void {
-    assert(this.#inFlight === undefined && this.#isSettled, 'O-22: at most one map entry is on its way');
+    assert(this.#inFlight === undefined && this.#isSettled, 'O-22: at most one map entry may be in flight');
     this.#inFlight = { kind: command.kind, at: now };
     this.#wake(now + this.#config.appendRetryMs);
     effects.push({ kind: 'append', command });

@@ -141,5 +141,5 @@ function handOut(ownerOf: Uint16Array, surplus: readonly number[] | undefined, l
     else for (let at = next; at < end; at++) ownerOf[surplus[at] as number] = i;
     next = end;
   }
-  assert(next === (surplus?.length ?? ownerOf.length), 'every shard has an owner');
+  assert(next === (surplus?.length ?? ownerOf.length), 'every shard must have an owner');
 }

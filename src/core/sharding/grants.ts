@@ -141,7 +141,7 @@ export class Grants {
 
   /** A map is active. O-12: a process that was left out and is not in this map may hold a lease again. */
   onActive(version: LogIndex, owners: readonly Owner[]): void {
-    assert(version >= this.#activeVersion, 'SO-8: the active version never falls within a term');
+    assert(version >= this.#activeVersion, 'SO-8: the active map version must not decrease within a term');
     this.#activeVersion = version;
     this.#reportedGone.clear();
     this.#leftInOrder.clear();
@@ -289,13 +289,13 @@ export class Grants {
       const { grantedAt } = holder;
       assert(
         grantedAt === undefined || (grantedAt >= this.#election.electedAt && grantedAt <= now),
-        'O-10: records are of this term',
+        'O-10: lease records must belong to the current term',
       );
-      assert(!this.#holders.hasEnded(holder), 'a process that has ended holds nothing');
+      assert(!this.#holders.hasEnded(holder), 'a process that has exited must not hold a lease');
     }
     assert(
       this.#isReady || [...this.#holders.accepted()].every((h) => h.grantedAt === undefined),
-      'O-9: no grant before readiness',
+      'O-9: the leader must not grant leases before it is ready',
     );
   }
 

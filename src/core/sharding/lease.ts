@@ -204,12 +204,12 @@ export class HolderLease {
   }
 
   check(): void {
-    assert(this.#open.size <= OPEN_REQUESTS_MAX, 'O-2: open requests are within their limit');
+    assert(this.#open.size <= OPEN_REQUESTS_MAX, 'O-2: the number of open lease requests must not exceed its limit');
     if (this.#rests === 'onGrant') return;
     assert(
       (this.#open.size === 0 || this.#rules.keepsAtReadiness('openRequests')) &&
         (this.#grantUntil === NEVER || this.#rules.keepsAtReadiness('grant')),
-      'SO-6: a ready leader has no grant and no open request',
+      'SO-6: a ready leader must have no grant and no open lease request',
     );
   }
 

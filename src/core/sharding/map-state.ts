@@ -114,7 +114,7 @@ export class MapState {
   /** Replaces everything by what a snapshot holds. */
   install(image: Uint8Array): void {
     const decoded = decodeMapImage(image);
-    assert(!(decoded instanceof DecodeError), 'a snapshot that passed its checksum holds a valid shard map');
+    assert(!(decoded instanceof DecodeError), 'a snapshot with a valid checksum must contain a valid shard map');
     this.#image = undefined;
     this.#active = decoded.active;
     this.#pending = decoded.pending;

@@ -186,14 +186,17 @@ export class OwnShards {
       count += 1;
       const owner = active?.owners[active.ownerOf[shard] as number];
       const next = pending?.owners[pending.ownerOf[slotInPending(shard)] as number];
-      assert(owner !== undefined && this.#isSelf(owner), 'O-1: what is served is named by the active map');
+      assert(
+        owner !== undefined && this.#isSelf(owner),
+        'O-1: every served shard must be assigned to this node in the active map',
+      );
       assert(
         pending === undefined || (next !== undefined && this.#isSelf(next)),
-        'O-1: no pending map takes what is served',
+        'O-1: a shard that a pending map moves away must not be served',
       );
-      assert(this.#epochs[shard] === active?.epochs[shard], 'the epoch of what is served is the active map’s');
+      assert(this.#epochs[shard] === active?.epochs[shard], 'the epoch of a served shard must match the active map');
     }
-    assert(count === this.#servingCount, 'the count of served shards is right');
+    assert(count === this.#servingCount, 'the count of served shards must be accurate');
   }
 
   /** Has the application release `shards`. True when there are none, and the leader must be informed of that. */

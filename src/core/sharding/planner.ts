@@ -126,7 +126,7 @@ function sectionsOf({ shardCount, nextShardCount }: PlanRequest, previous: Previ
     sections.push({ count: nextShardCount, base: shardCount, baseBefore: baseBefore(nextShardCount) });
   assert(
     previous.ownerOf.length === 0 || sections.some((section) => section.baseBefore >= 0),
-    'one numbering of the shards stays from map to map',
+    'consecutive maps must have one shard numbering in common',
   );
   return sections;
 }

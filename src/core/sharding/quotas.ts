@@ -70,7 +70,7 @@ export function quotasOf({ shares, total, held, wanted }: QuotaRequest): number[
       quotas[i] = (quotas[i] as number) + 1;
     odd -= Math.min(odd, open.length);
   }
-  assert(odd === 0, 'the quotas add up to all shards');
+  assert(odd === 0, 'the quotas must add up to the number of shards');
   return quotas;
 }
 

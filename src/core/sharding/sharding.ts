@@ -225,11 +225,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#lease.check();
     if (!this.#isStopped) this.#shards.check(this.#maps);
     this.#leading?.grants.check(this.#now);
-    assert(this.#leaseUntil === this.#lease.until, 'SO-9: what owns() reads is what the lease allows');
+    assert(this.#leaseUntil === this.#lease.until, 'SO-9: the state that owns() reads must match the lease');
     assert(
       this.#shards.releasedVersion <=
         Math.max(this.#appliedIndex, this.#maps.activeVersion, this.#maps.pending?.version ?? 0),
-      'a release follows its proposal',
+      'a release must follow its proposal',
     );
   }
 
@@ -368,7 +368,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #onAppliedTo(index: LogIndex, now: number): void {
-    assert(index >= this.#appliedIndex, 'the applied index never falls');
+    assert(index >= this.#appliedIndex, 'the applied index must not decrease');
     this.#appliedIndex = index;
     if (!this.#renewOnApply) return;
     this.#renewOnApply = false;

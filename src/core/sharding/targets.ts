@@ -76,7 +76,10 @@ export function planTargets({ candidates, kept, traits, older }: TargetRequest, 
   for (const candidate of candidates.slice(0, Math.max(0, PLAN_OWNERS_MAX - kept.size))) {
     addKeptBelow(candidate.node);
     const isOwner = before[from]?.node === candidate.node;
-    assert(!(isOwner && kept.has(from)), 'a node that may be given shards is not kept for another reason');
+    assert(
+      !(isOwner && kept.has(from)),
+      'a node that is eligible for shards must not also be retained for another reason',
+    );
     const { weight, zone, tags } = (hasTraits ? traits.get(candidate.node) : undefined) ?? NO_TRAITS;
     const isOlder = older?.has(candidate.node) === true;
     targets.push({ pair: candidate, from: isOwner ? from : -1, kind: 'candidate', weight, zone, tags, isOlder });

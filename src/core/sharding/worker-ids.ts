@@ -39,7 +39,7 @@ export function assignWorkerIds(
   });
   const present = owners.filter((owner) => owner !== undefined);
   const left = present.length === targets.length ? targets : targets.filter((_, i) => owners[i] !== undefined);
-  assert(left.length === present.length, 'every owner has a worker id');
+  assert(left.length === present.length, 'every owner must have a worker id');
   return { targets: left as Target[], owners: present };
 }
 

@@ -84,7 +84,7 @@ export class AddressConflicts {
     const { now } = this.#context;
     for (let name = this.#deadlines.popDue(now); name !== undefined; name = this.#deadlines.popDue(now)) {
       const running = this.#running.get(name);
-      assert(running !== undefined, 'a deadline belongs to a check under way');
+      assert(running !== undefined, 'a deadline must belong to an address check in progress');
       if (running.pings < PINGS) {
         this.#ping(running);
         continue;
@@ -107,8 +107,8 @@ export class AddressConflicts {
   }
 
   check(): void {
-    assert(this.#running.size <= CHECKS_MAX, 'checks are bounded');
-    assert(this.#running.size === this.#bySequence.size, 'every check waits for one answer');
+    assert(this.#running.size <= CHECKS_MAX, 'the number of address checks must not exceed its limit');
+    assert(this.#running.size === this.#bySequence.size, 'every address check must wait for exactly one response');
   }
 
   #ping(running: Running): void {

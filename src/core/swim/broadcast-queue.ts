@@ -39,7 +39,7 @@ export class BroadcastQueue {
   #pruned = 0;
 
   constructor(limits: BroadcastQueueLimits) {
-    assert(limits.entriesMax > 0, 'a queue holds at least one entry');
+    assert(limits.entriesMax > 0, 'a queue must have room for at least one entry');
     this.#limits = limits;
   }
 
@@ -53,7 +53,7 @@ export class BroadcastQueue {
   }
 
   add(bytes: Uint8Array, options: BroadcastOptions = {}): void {
-    assert(bytes.length > 0, 'an empty message is never gossiped: old peers crash on it');
+    assert(bytes.length > 0, 'an empty message must not be gossiped, because old peers crash on it');
     const { name, onFinished } = options;
     if (name !== undefined) {
       const older = this.#named.get(name);
@@ -92,17 +92,17 @@ export class BroadcastQueue {
   }
 
   check(): void {
-    assert(this.#entries.length <= this.#limits.entriesMax, 'the broadcast queue keeps its limit');
+    assert(this.#entries.length <= this.#limits.entriesMax, 'the broadcast queue must not exceed its limit');
     let names = 0;
     for (let i = 0; i < this.#entries.length; i++) {
       const entry = this.#entries[i] as Entry;
       const before = this.#entries[i - 1];
-      assert(before === undefined || precedes(before, entry), 'the broadcast queue is in sending order');
+      assert(before === undefined || precedes(before, entry), 'the broadcast queue must be in sending order');
       if (entry.name === undefined) continue;
       names += 1;
-      assert(this.#named.get(entry.name) === entry, 'a named broadcast is the only one of its name');
+      assert(this.#named.get(entry.name) === entry, 'the name of a broadcast must be unique in the queue');
     }
-    assert(names === this.#named.size, 'every remembered name is queued');
+    assert(names === this.#named.size, 'every indexed name must be in the queue');
   }
 
   #countTransmits(taken: readonly Entry[], limit: number): void {
@@ -135,7 +135,7 @@ export class BroadcastQueue {
 
   #remove(entry: Entry, complete: boolean): void {
     const at = this.#entries.indexOf(entry);
-    assert(at >= 0, 'an entry to remove is queued');
+    assert(at >= 0, 'an entry that is being removed must be in the queue');
     this.#entries.splice(at, 1);
     if (entry.name !== undefined) this.#named.delete(entry.name);
     entry.onFinished?.(complete);

@@ -84,7 +84,7 @@ export function versionConflict(remote: readonly Versioned[], local: readonly Ve
     });
     if (outside !== undefined) {
       const spoken = outside.versions[offset + 2] ?? 0;
-      return `node ${outside.name} speaks ${what} version ${spoken}, outside ${lowest} to ${highest}`;
+      return `node ${outside.name} uses ${what} version ${spoken}, outside the supported range ${lowest} to ${highest}`;
     }
   }
   return undefined;

@@ -78,7 +78,7 @@ export class MemberTable {
 
   /** A new row, dead with incarnation 0 so that any alive claim supersedes it, at a random place of the probing order (8.1). */
   insert(claim: SwimClaim, now: MonotonicMs): Row {
-    assert(!this.#rows.has(claim.name), 'a name has one row');
+    assert(!this.#rows.has(claim.name), 'a member name must be unique in the table');
     const { name, addressBytes, port, meta, versions } = claim;
     const endpoint = endpointOf(addressBytes, port);
     const row: Row = {
@@ -97,7 +97,7 @@ export class MemberTable {
     this.#rows.set(name, row);
     this.#order.push(row);
     const at = randomBelow(this.#random, this.#order.length);
-    this.#order[this.#order.length - 1] = present(this.#order[at], 'the random place is in the list');
+    this.#order[this.#order.length - 1] = present(this.#order[at], 'a random position must be within the list');
     this.#order[at] = row;
     this.#index(row);
     this.#counts.dead += 1;
@@ -154,22 +154,25 @@ export class MemberTable {
     if (size < 3 * count) return shuffle(this.#random, this.#order.filter(isWanted)).slice(0, count);
     const picked = new Set<Row>();
     for (let draw = 0; draw < 3 * size && picked.size < count; draw++) {
-      const row = present(this.#order[randomBelow(this.#random, size)], 'a random index is in the list');
+      const row = present(this.#order[randomBelow(this.#random, size)], 'a random index must be within the list');
       if (isWanted(row)) picked.add(row);
     }
     return [...picked];
   }
 
   check(): void {
-    assert(this.#order.length === this.#rows.size, 'the probing order holds every row once');
+    assert(this.#order.length === this.#rows.size, 'the probe order must contain every member exactly once');
     const counted: Record<SwimMemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 };
     for (const row of this.#order) {
-      assert(this.#rows.get(row.name) === row, 'the probing order holds the rows of the table');
-      assert(this.#byEndpoint.get(formatEndpoint(row.endpoint))?.has(row) === true, 'a row is found by its endpoint');
+      assert(this.#rows.get(row.name) === row, 'the probe order must contain only members of the table');
+      assert(
+        this.#byEndpoint.get(formatEndpoint(row.endpoint))?.has(row) === true,
+        'a member must be indexed by its endpoint',
+      );
       counted[row.state] += 1;
     }
     for (const state of ['alive', 'suspect', 'dead', 'left'] as const) {
-      assert(counted[state] === this.#counts[state], `the count of ${state} members is right`);
+      assert(counted[state] === this.#counts[state], `the count of ${state} members must be accurate`);
     }
   }
 
@@ -182,7 +185,7 @@ export class MemberTable {
 
   #unindex(row: Row): void {
     const key = formatEndpoint(row.endpoint);
-    const rows = present(this.#byEndpoint.get(key), 'a row is found by its endpoint');
+    const rows = present(this.#byEndpoint.get(key), 'a member must be indexed by its endpoint');
     rows.delete(row);
     if (rows.size === 0) this.#byEndpoint.delete(key);
   }
@@ -203,5 +206,5 @@ export function memberOf(row: Row): SwimMember {
 
 /** Claims are checked before they reach the table, so the bytes are an address. */
 export function endpointOf(addressBytes: Uint8Array, port: number): Endpoint {
-  return { host: present(hostOfAddress(addressBytes), 'an address of 4 or 16 bytes'), port };
+  return { host: present(hostOfAddress(addressBytes), 'an address must have 4 or 16 bytes'), port };
 }

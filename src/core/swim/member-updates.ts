@@ -81,16 +81,19 @@ export class MemberUpdates {
   }
 
   get self(): Row {
-    return present(this.#context.table.get(this.#context.config.name), 'a started node is in its own table');
+    return present(
+      this.#context.table.get(this.#context.config.name),
+      'a started node must be in its own member table',
+    );
   }
 
   /** Enters this node into the table, or changes its metadata or address, under the next incarnation. */
   announceSelf(meta: Uint8Array): void {
-    assert(meta.length <= META_BYTES_MAX, 'our metadata fits memberlist');
+    assert(meta.length <= META_BYTES_MAX, "this node's metadata must fit within memberlist's limit");
     if (this.#context.isLeaving) return;
     const { name, advertise, serfProtocol } = this.#context.config;
     this.#incarnation += 1;
-    const addressBytes = present(addressOfHost(advertise.host), 'the advertised host is an IP address');
+    const addressBytes = present(addressOfHost(advertise.host), 'the advertised host must be an IP address');
     const claim: SwimClaim = {
       name,
       addressBytes,
@@ -267,10 +270,10 @@ export class MemberUpdates {
   tick(): void {
     const { config, now, table } = this.#context;
     for (let node = this.#notices.popDue(now); node !== undefined; node = this.#notices.popDue(now)) {
-      this.#notifySuspect(present(table.get(node), 'a suspicion is about a row of the table'));
+      this.#notifySuspect(present(table.get(node), 'a suspicion must refer to a member of the table'));
     }
     for (let node = this.#suspicions.popDue(now); node !== undefined; node = this.#suspicions.popDue(now)) {
-      const row = present(table.get(node), 'a suspicion is about a row of the table');
+      const row = present(table.get(node), 'a suspicion must refer to a member of the table');
       this.onDead({ node, incarnation: row.incarnation, from: config.name }, undefined);
     }
   }
@@ -291,21 +294,27 @@ export class MemberUpdates {
   check(): void {
     let suspicions = 0;
     for (const row of this.#context.table.rows()) {
-      assert((row.state === 'suspect') === (row.suspicion !== undefined), 'suspects, and only they, have a suspicion');
-      assert((row.suspicion !== undefined) === this.#suspicions.has(row.name), 'a suspicion has a deadline');
-      assert(row.suspicion !== undefined || !this.#notices.has(row.name), 'only a suspect is sent a suspicion');
+      assert(
+        (row.state === 'suspect') === (row.suspicion !== undefined),
+        'a member must have a suspicion if and only if it is suspect',
+      );
+      assert((row.suspicion !== undefined) === this.#suspicions.has(row.name), 'a suspicion must have a deadline');
+      assert(
+        row.suspicion !== undefined || !this.#notices.has(row.name),
+        'a suspicion must be sent only to a suspect member',
+      );
       if (row.suspicion !== undefined) suspicions += 1;
       const before = this.#checkedIncarnations.get(row) ?? 0;
-      assert(row.incarnation >= before, 'the incarnation of a row never falls');
+      assert(row.incarnation >= before, "a member's incarnation must not decrease");
       this.#checkedIncarnations.set(row, row.incarnation);
       if (!this.#context.isSelf(row.name)) continue;
       assert(
         row.state === (this.#context.isLeaving ? 'left' : 'alive'),
-        'we are alive in our own table until we leave',
+        'this node must be alive in its own member table until it leaves',
       );
-      assert(row.incarnation === this.#incarnation, 'our row carries our incarnation');
+      assert(row.incarnation === this.#incarnation, "this node's record must have its current incarnation");
     }
-    assert(suspicions === this.#suspicions.size, 'no deadline outlives its suspicion');
+    assert(suspicions === this.#suspicions.size, 'a deadline must not outlive its suspicion');
   }
 
   /** The row that an accusation is about; undefined if there is none, or the accusation is outdated. */
@@ -433,7 +442,7 @@ export class MemberUpdates {
     this.#outbox.send(row.endpoint, encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name }));
     const nextAt = now + config.gossipIntervalMs;
     // No notice shortly before the verdict: its answer would come too late.
-    const verdictAt = present(this.#suspicions.deadlineOf(node), 'a suspicion has a deadline');
+    const verdictAt = present(this.#suspicions.deadlineOf(node), 'a suspicion must have a deadline');
     if (nextAt < verdictAt - config.gossipIntervalMs / 2) this.#notices.set(node, nextAt);
   }
 }

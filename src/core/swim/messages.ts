@@ -127,7 +127,7 @@ export interface SwimClaim {
 }
 
 /** The failure of a request when the peer accepted the stream and closed it without an answer: it does not know this kind of request. */
-export const CLOSED_UNANSWERED = 'closed before an answer came';
+export const CLOSED_UNANSWERED = 'connection closed without a response';
 
 /** A request to one member on a stream of its own: a user message, answered by another one. */
 export interface SwimRequest {

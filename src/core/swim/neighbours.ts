@@ -74,8 +74,11 @@ export class Neighbours {
   }
 
   check(): void {
-    assert(this.#before.size <= ACCEPTED_MAX, 'few members have this one as their neighbour');
-    assert(this.#next === undefined || !this.#context.isSelf(this.#next.name), 'nobody is its own neighbour');
+    assert(
+      this.#before.size <= ACCEPTED_MAX,
+      'the number of members that have this node as a neighbor must not exceed its limit',
+    );
+    assert(this.#next === undefined || !this.#context.isSelf(this.#next.name), 'a node must not be its own neighbor');
   }
 
   /** The next present funknode by name. */

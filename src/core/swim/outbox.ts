@@ -39,7 +39,7 @@ export class Outbox {
   /** `message` as one packet, which another socket sends. */
   packet(to: Endpoint, message: Uint8Array): Uint8Array {
     const [packet] = packMessages([message]);
-    return this.#encode(to, present(packet, 'one message makes one packet'));
+    return this.#encode(to, present(packet, 'one message must produce exactly one packet'));
   }
 
   get hasUpdates(): boolean {
@@ -77,7 +77,7 @@ export class Outbox {
       left -= payload.length + USER_PART_BYTES;
       updates.push(encodeUser(payload));
     }
-    assert(left >= 0, 'the delegate keeps to the given space');
+    assert(left >= 0, 'the delegate must not exceed the available space');
     return updates;
   }
 

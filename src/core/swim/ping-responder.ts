@@ -91,8 +91,11 @@ export class PingResponder {
   }
 
   check(): void {
-    assert(this.#relays.size <= RELAYS_MAX, 'probes for others keep their limit');
-    assert(this.#relays.size === this.#deadlines.size, 'every probe for another has a deadline');
+    assert(
+      this.#relays.size <= RELAYS_MAX,
+      'the number of indirect probes for other members must not exceed its limit',
+    );
+    assert(this.#relays.size === this.#deadlines.size, 'every indirect probe for another member must have a deadline');
   }
 
   /** To a member with updates and payload; to an unknown address as short as possible, so that this node cannot be used to flood it. */

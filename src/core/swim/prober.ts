@@ -131,9 +131,9 @@ export class Prober {
   check(): void {
     const probe = this.#probe;
     if (probe === undefined) return;
-    assert(!this.#context.isSelf(probe.row.name), 'we do not probe ourselves');
-    assert(probe.directUntil <= probe.until, 'a probe asks directly first');
-    assert(probe.nacksReceived <= probe.nacksExpected, 'no more nacks count than were asked for');
+    assert(!this.#context.isSelf(probe.row.name), 'a node must not probe itself');
+    assert(probe.directUntil <= probe.until, 'a probe must start with a direct ping');
+    assert(probe.nacksReceived <= probe.nacksExpected, 'the number of nacks must not exceed the number requested');
   }
 
   /** 9.2 */
@@ -226,7 +226,7 @@ export class Prober {
   }
 
   #succeed(): void {
-    present(this.#probe, 'a probe that succeeds is under way');
+    present(this.#probe, 'a probe that succeeds must be in progress');
     this.#probe = undefined;
     this.#context.awareness.apply(-1);
   }

@@ -128,7 +128,7 @@ export class PushPulls {
     for (const join of this.#joins) {
       assert(
         join.underWay > 0 && join.underWay <= JOIN_PARALLEL_MAX,
-        'a join that is not over has exchanges under way',
+        'an unfinished join must have a state exchange in progress',
       );
     }
   }

@@ -118,7 +118,7 @@ export class Refusals {
     const { now } = this.#context;
     for (let name = this.#deadlines.popDue(now); name !== undefined; name = this.#deadlines.popDue(now)) {
       const due = this.#cases.get(name);
-      assert(due !== undefined, 'a deadline belongs to a case');
+      assert(due !== undefined, 'a deadline must belong to a refusal check');
       if (!this.#isOpen(due) || due.rounds >= ROUNDS) {
         this.#end(due);
         continue;
@@ -133,9 +133,9 @@ export class Refusals {
   }
 
   check(): void {
-    assert(this.#cases.size <= CASES_MAX, 'cases are bounded');
-    assert(this.#cases.size === this.#bySequence.size, 'every case has one ping that counts');
-    assert(this.#deadlines.size <= this.#cases.size, 'no deadline outlives its case');
+    assert(this.#cases.size <= CASES_MAX, 'the number of refusal checks must not exceed its limit');
+    assert(this.#cases.size === this.#bySequence.size, 'every refusal check must have exactly one current ping');
+    assert(this.#deadlines.size <= this.#cases.size, 'a deadline must not outlive its refusal check');
   }
 
   #begin(name: string, isSecond: boolean): void {

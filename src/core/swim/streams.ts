@@ -110,7 +110,7 @@ export class Streams {
   hold(to: Endpoint, message: Uint8Array, held: HeldStream): StreamId {
     const onClosed = (): void => held.onClosed();
     const id = this.open(to, message, { client: { onMessage: onClosed, onFailed: onClosed } });
-    present(this.#streams.get(id), 'a stream that was just opened').held = held;
+    present(this.#streams.get(id), 'a newly opened stream must be registered').held = held;
     return id;
   }
 
@@ -213,14 +213,14 @@ export class Streams {
     let accepted = 0;
     let buffered = 0;
     for (const [id, stream] of this.#streams) {
-      assert(this.#deadlines.has(id), 'every stream has a deadline');
-      assert((id % 2 === 0) === (stream.request !== undefined), 'streams that we open have even numbers');
+      assert(this.#deadlines.has(id), 'every stream must have a deadline');
+      assert((id % 2 === 0) === (stream.request !== undefined), 'outgoing streams must have even numbers');
       if (stream.request === undefined) accepted += 1;
       buffered += stream.decoder.buffered;
     }
-    assert(this.#streams.size === this.#deadlines.size, 'no deadline outlives its stream');
-    assert(accepted === this.#acceptedCount, 'accepted streams are counted');
-    assert(buffered === this.#buffered, 'buffered bytes are counted');
+    assert(this.#streams.size === this.#deadlines.size, 'a deadline must not outlive its stream');
+    assert(accepted === this.#acceptedCount, 'the count of accepted streams must be accurate');
+    assert(buffered === this.#buffered, 'the count of buffered bytes must be accurate');
   }
 
   #onProgress(stream: Stream, progress: StreamProgress): void {

@@ -69,7 +69,7 @@ export class Suspicion {
 
   /** Extends the suspicion by a time in which this process was paused. */
   postpone(byMs: number): void {
-    assert(byMs >= 0, 'a suspicion is only extended');
+    assert(byMs >= 0, 'a suspicion must not be postponed by a negative time');
     this.#startedAt += byMs;
   }
 }

@@ -68,7 +68,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
 
   constructor(options: SwimOptions) {
     const problems = validateSwimConfig(options.config);
-    assert(problems.length === 0, `the configuration was validated: ${problems.join('; ')}`);
+    assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#context = new SwimContext(options);
     this.#outbox = new Outbox(this.#context);
     this.#addressConflicts = new AddressConflicts(this.#context, this.#outbox);
@@ -284,7 +284,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#prober.check();
     if (this.#isStarted) this.#memberUpdates.check();
     this.#pushPulls.check();
-    assert(this.#leaves.length === 0 || this.#context.isLeaving, 'only a leaving node has leave requests');
+    assert(this.#leaves.length === 0 || this.#context.isLeaving, 'only a leaving node may have leave requests');
   }
 
   /** The deadline by which a late turn is recognised. Gossip ticks do not count: they may be late without harm. */
@@ -321,7 +321,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   #start(meta: Uint8Array): void {
-    assert(!this.#isStarted, 'a node starts once');
+    assert(!this.#isStarted, 'a node must start only once');
     this.#isStarted = true;
     const { config, now, random } = this.#context;
     this.#memberUpdates.announceSelf(meta);

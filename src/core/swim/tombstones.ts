@@ -110,7 +110,7 @@ export class Tombstones {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
     const { claim, from } = check;
-    const stone = present(this.#stones.get(claim.name), 'who is asked about has a tombstone');
+    const stone = present(this.#stones.get(claim.name), 'the subject of an inquiry must have a tombstone');
     this.#end(claim.name);
     if (stone.hasLeft) return true;
     this.forget(claim.name);
@@ -121,7 +121,7 @@ export class Tombstones {
   tick(): void {
     const { config, now } = this.#context;
     for (let name = this.#deadlines.popDue(now); name !== undefined; name = this.#deadlines.popDue(now)) {
-      const check = present(this.#checks.get(name), 'a deadline belongs to an inquiry under way');
+      const check = present(this.#checks.get(name), 'a deadline must belong to an inquiry in progress');
       if (check.pings < PINGS) this.#ping(check);
       else if (check.pings === PINGS && config.tcpPing) this.#pingByTcp(check);
       else this.#onSilence(check);
@@ -142,11 +142,13 @@ export class Tombstones {
 
   check(): void {
     const { config, table } = this.#context;
-    assert(this.#stones.size <= config.membersMax, 'tombstones are bounded');
-    assert(this.#checks.size === this.#bySequence.size, 'every inquiry waits for one answer');
-    assert(this.#checks.size === this.#deadlines.size, 'every inquiry has a deadline');
-    for (const name of this.#checks.keys()) assert(this.#stones.has(name), 'who is asked about has a tombstone');
-    for (const name of this.#stones.keys()) assert(table.get(name) === undefined, 'who has a row has no tombstone');
+    assert(this.#stones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
+    assert(this.#checks.size === this.#bySequence.size, 'every inquiry must wait for exactly one response');
+    assert(this.#checks.size === this.#deadlines.size, 'every inquiry must have a deadline');
+    for (const name of this.#checks.keys())
+      assert(this.#stones.has(name), 'the subject of an inquiry must have a tombstone');
+    for (const name of this.#stones.keys())
+      assert(table.get(name) === undefined, 'a member in the table must not have a tombstone');
   }
 
   #ask(claim: SwimClaim, from: Endpoint | undefined): void {
@@ -165,7 +167,7 @@ export class Tombstones {
   #ping(check: AddressCheck): void {
     const { config, now } = this.#context;
     const { name } = check.claim;
-    const { incarnation } = present(this.#stones.get(name), 'who is asked about has a tombstone');
+    const { incarnation } = present(this.#stones.get(name), 'the subject of an inquiry must have a tombstone');
     const doubt = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
     check.pings += 1;
     this.#deadlines.set(name, now + config.probeTimeoutMs);
@@ -190,7 +192,7 @@ export class Tombstones {
   #onSilence({ claim, from }: AddressCheck): void {
     const { config, now, queue } = this.#context;
     const { name } = claim;
-    const stone = present(this.#stones.get(name), 'who is asked about has a tombstone');
+    const stone = present(this.#stones.get(name), 'the subject of an inquiry must have a tombstone');
     this.#end(name);
     stone.silentAt = now;
     const accusation = { node: name, incarnation: stone.incarnation, from: config.name };

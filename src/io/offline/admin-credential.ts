@@ -13,7 +13,13 @@ import { inspectDirectory, NothingToRecoverError } from './offline-recovery.ts';
 /** `root` cannot be deleted while users are enforced, and may do everything. */
 const ROOT = 'root';
 
-/** Throws {@link NothingToRecoverError}, or the error of a file that cannot be read. Store what it returns with `storeCredential`. */
+/**
+ * Issues a credential for the user `root` with the CA key in a voter's data directory. Pass the result to a client as
+ * `credentials`, or save it as JSON in a file that only you can read, which `readCredential` loads. The command
+ * `funknode recover admin` also saves it where `funkctl` finds it.
+ *
+ * Throws {@link NothingToRecoverError}, or the error of a file that cannot be read.
+ */
 export function adminCredential(folder: string): Credential {
   checkCall({ folder: text }, folder);
   const identity = new IdentityFolder(folder);

@@ -103,7 +103,7 @@ export function beginAnew(
   if (dataId === undefined)
     throw new NotAPeerError(`node ${nodeId} is not in the list of peers (${voters.join(', ')}); nothing was changed`);
   const replaces = replacesOld ? copy.meta.clusterId : undefined;
-  const [firstLeader, firstDataId] = present([...names.voters][0], 'a new cluster has a voter');
+  const [firstLeader, firstDataId] = present([...names.voters][0], 'a new cluster must have a voter');
   const forced = forcedState(logOfCopy(copy), replaces, nodeId === firstLeader ? floor.timeMs : undefined);
   if (nodeId === firstLeader) checkFloor(floor, forced, earlierIndex);
   const { base, image, revision } = forced;

@@ -56,7 +56,7 @@ export class CurrentStorage {
   }
 
   get current(): NodeStorage {
-    assert(this.#storage !== undefined, 'the storage is open for as long as the node runs');
+    assert(this.#storage !== undefined, 'the storage must be open while the node runs');
     return this.#storage;
   }
 

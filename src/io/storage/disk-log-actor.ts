@@ -207,7 +207,7 @@ export class LogActor {
         this.#wal.close();
         this.#closed = true;
         this.#host.reply({ kind: 'done', ids: [head.id], bytes: 0, syncMs: undefined });
-        while (this.#queue.length > 0) this.#refuseLate(present(this.#queue.shift(), 'the queue is not empty'));
+        while (this.#queue.length > 0) this.#refuseLate(present(this.#queue.shift(), 'the queue must not be empty'));
         break;
     }
     return true;

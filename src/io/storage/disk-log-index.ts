@@ -41,7 +41,7 @@ export class DiskLogIndex {
 
   append(index: number, term: Term): void {
     const refusal = this.refusalOf(index, term);
-    assert(refusal === undefined, refusal ?? 'an entry follows the one before it');
+    assert(refusal === undefined, refusal ?? 'an entry must directly follow the previous one');
     const run = this.#runs[this.#runs.length - 1];
     if (run === undefined || run.term !== term) this.#runs.push({ term, first: index });
     this.#next = index + 1;
@@ -55,7 +55,10 @@ export class DiskLogIndex {
       this.#first = from;
       this.#runs.length = 0;
     }
-    while (this.#runs.length > 0 && present(this.#runs[this.#runs.length - 1], 'a run is there').first >= from)
+    while (
+      this.#runs.length > 0 &&
+      present(this.#runs[this.#runs.length - 1], 'the run of entries must exist').first >= from
+    )
       this.#runs.pop();
     this.#next = from;
   }

@@ -148,8 +148,8 @@ export class SegmentFiles {
 
   /** One write, one sync. */
   append(bytes: Uint8Array): void {
-    const active = present(this.#active, 'a segment is open before it is written to');
-    assert(this.#offset + bytes.length <= active.size, 'a batch fits its segment');
+    const active = present(this.#active, 'a segment must be open before it is written to');
+    assert(this.#offset + bytes.length <= active.size, 'a batch must fit into its segment');
     writeFully(active.file, bytes, this.#offset);
     active.file.sync();
     this.#offset += bytes.length;
@@ -187,8 +187,8 @@ export class SegmentFiles {
 
   /** Gives the spare segment its header and name. This is the commit point of a new segment and of an installed snapshot. */
   publishSpare(header: SegmentHeader): SegmentName {
-    const spare = present(this.#spare, 'a spare is ready before it is published');
-    assert(header.segment === spare.segment, 'a spare becomes the segment it was drafted for');
+    const spare = present(this.#spare, 'a spare segment must be ready before it is published');
+    assert(header.segment === spare.segment, 'a spare segment must become the segment that it was prepared for');
     const name = segmentFileName(header.segment, header.firstIndex);
     writeDraft(spare.file, encodeSegmentHeader(header), 0);
     spare.file.sync();

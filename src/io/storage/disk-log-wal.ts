@@ -279,20 +279,23 @@ export class Wal {
   #take(batch: EncodedBatch): void {
     if (batch.hardState !== undefined) {
       const { term, vote } = this.#hardState;
-      assert(batch.hardState.term >= term, 'the term never goes back');
+      assert(batch.hardState.term >= term, 'the term must not decrease');
       const isSameTerm = batch.hardState.term === term;
-      assert(!isSameTerm || vote === null || batch.hardState.vote === vote, 'a vote is given once in a term');
+      assert(!isSameTerm || vote === null || batch.hardState.vote === vote, 'a node must vote at most once per term');
       this.#hardState = batch.hardState;
     }
     if (batch.truncateFrom !== undefined) {
-      assert(batch.truncateFrom >= this.#retention.keepFrom, 'the log is never truncated into what was compacted');
+      assert(
+        batch.truncateFrom >= this.#retention.keepFrom,
+        'truncation must not reach into the compacted part of the log',
+      );
       this.#shape.truncate(batch.truncateFrom);
     }
     for (const { first, count, term } of batch.runs) {
       this.#shape.truncate(first);
       for (let i = 0; i < count; i++) this.#shape.append(first + i, term);
     }
-    assert(this.#shape.tail.term <= this.#hardState.term, 'no entry is of a later term than the node knows');
+    assert(this.#shape.tail.term <= this.#hardState.term, "an entry's term must not exceed the node's current term");
     const hint = Math.min(batch.commitHint ?? 0, this.#shape.next - 1);
     this.#commitHint = Math.max(this.#commitHint, hint) as LogIndex;
   }

@@ -111,7 +111,7 @@ export class DiskLog implements LogStore {
   }
 
   persist(batch: PersistBatch): Promise<void> {
-    assert(batch.batchSeq > this.#lastBatchSeq, 'batches come in order');
+    assert(batch.batchSeq > this.#lastBatchSeq, 'batches must arrive in order');
     this.#lastBatchSeq = batch.batchSeq;
     const encoded = encodePersistBatch(batch, this.#payload);
     return this.#ask(
@@ -192,7 +192,7 @@ export class DiskLog implements LogStore {
   }
 
   #take(id: number): Waiting {
-    const waiting = present(this.#waiting.get(id), 'a reply answers a request');
+    const waiting = present(this.#waiting.get(id), 'a reply must belong to a request');
     this.#waiting.delete(id);
     return waiting;
   }

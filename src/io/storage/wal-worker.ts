@@ -37,7 +37,7 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
     return;
   }
   const fromPort = (): LogRequest =>
-    present(receiveMessageOnPort(requests), 'a request is sent before it is counted').message as LogRequest;
+    present(receiveMessageOnPort(requests), 'a request must be sent before it is counted').message as LogRequest;
   // Nothing else keeps the thread alive while it waits. In Deno, a port without a listener does not.
   const keepAlive = setInterval(() => undefined, KEEP_ALIVE_MS);
   await serve(actor, mailbox, fromPort);

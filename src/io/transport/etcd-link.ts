@@ -67,7 +67,7 @@ export class EtcdLink {
     certificates: EtcdCertificates | undefined,
     { post, logger }: { readonly post: (input: EtcdInput) => void; readonly logger: Logger },
   ) {
-    assert(endpoints.length > 0, 'an etcd has an endpoint');
+    assert(endpoints.length > 0, 'the etcd client must have an endpoint');
     this.#post = post;
     this.#logger = logger;
     this.#certificates = certificates;

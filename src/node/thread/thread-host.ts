@@ -80,7 +80,7 @@ export class ThreadHost {
   /** The application reads its settings again, and gives them to this node. */
   async reload(): Promise<ReloadReport> {
     const { report } = await this.#callHook((id) => ({ kind: 'reloadAsked', id }), new AbortController().signal);
-    return present(report, 'a reload is answered by its report');
+    return present(report, 'a reload must return a report');
   }
 
   /** A call that is cancelled while its message still waits in the queue is never sent. */
@@ -172,7 +172,7 @@ export class ThreadHost {
   }
 
   #request({ id, name, input }: Extract<ToThread, { kind: 'request' }>): void {
-    const handle = present(this.#handle, 'requests come after `running`');
+    const handle = present(this.#handle, 'requests must not arrive before `running`');
     const controller = new AbortController();
     this.#calls.set(id, controller);
     void handle
@@ -189,7 +189,7 @@ export class ThreadHost {
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
-    const node = present(this.#node, 'a reload comes after `running`');
+    const node = present(this.#node, 'a reload must not arrive before `running`');
     node.reload(config, problems).then(
       (value) => this.#queue.send({ kind: 'answer', id, value }),
       (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: failureOf(error) }),

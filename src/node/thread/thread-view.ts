@@ -56,7 +56,7 @@ export class ViewReceiver {
 
   /** The newest view received. */
   get view(): NodeView {
-    return present(this.#view, 'the first view comes before any question');
+    return present(this.#view, 'the first view must arrive before it is read');
   }
 
   /** The thread has ended unexpectedly: the node serves nothing. */
@@ -83,7 +83,7 @@ function membersAnswer(members: readonly MemberView[], before: readonly MemberVi
   const lastHeard = new Float64Array(members.length);
   for (const [index, member] of members.entries()) {
     lastHeard[index] = member.lastHeard ?? Number.NaN;
-    if (!isSame(member, present(before[index], 'the lists are of one length'))) changed.push([index, member]);
+    if (!isSame(member, present(before[index], 'the lists must have the same length'))) changed.push([index, member]);
   }
   return { kind: 'changes', changed, lastHeard };
 }

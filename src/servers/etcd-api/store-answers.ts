@@ -96,6 +96,6 @@ export async function askStore<Kind extends StoreResult['kind']>(
   const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
   if (answer.kind !== 'done') throw errorOfAnswer(answer);
   const { revision, result } = answer;
-  assert(result.kind === kind, 'a request has the kind of result that belongs to it');
+  assert(result.kind === kind, 'the result must match the kind of the request');
   return { revision, result: result as Extract<StoreResult, { kind: Kind }> };
 }

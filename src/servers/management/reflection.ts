@@ -68,7 +68,7 @@ async function loadReflection(): Promise<Reflection> {
   const { v1 } = new ReflectionService(described) as unknown as ReflectionInternals;
   const loaded = fromJSON(REFLECTION_DEFINITIONS, { longs: String, enums: String, defaults: true, oneofs: true });
   const method = (loaded[SERVICES[0]] as ServiceDefinition)[METHOD];
-  assert(method !== undefined, `the service has a method ${METHOD}`);
+  assert(method !== undefined, `the service must have the method ${METHOD}`);
   return { method, respond: (request) => v1.handleServerReflectionRequest(request) };
 }
 

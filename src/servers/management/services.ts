@@ -166,7 +166,7 @@ export function implementService(
     const handler = handlers.get(method);
     const isUnary = typeof handler === 'function';
     // The generated types do not say which methods are streams.
-    assert(handler !== undefined && isUnary !== responseStream, `${method} has a handler of the right kind`);
+    assert(handler !== undefined && isUnary !== responseStream, `${method} must have a handler of the matching kind`);
     implementation[name] = isUnary ? unary(context, { method, handler }) : handler.create(context, method);
   }
   return implementation;

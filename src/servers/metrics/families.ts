@@ -136,7 +136,7 @@ export class Families {
       return;
     }
     this.gauges(name, help, labelNames, samples);
-    Object.assign(present(this.#registry.getSingleMetric(name), 'the metric was registered'), { type: 'unknown' });
+    Object.assign(present(this.#registry.getSingleMetric(name), 'the metric must be registered'), { type: 'unknown' });
   }
 
   /** Always 1; the information is in the labels. */

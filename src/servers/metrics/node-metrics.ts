@@ -59,7 +59,8 @@ export class NodeMetrics implements MetricsSource {
 
   #loaded(): Promise<MetricPages> {
     this.#pages ??= import('./metric-pages.ts').then(
-      ({ MetricPages }) => new MetricPages(() => present(this.#reading, 'a scrape begins with a reading of the node')),
+      ({ MetricPages }) =>
+        new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state")),
     );
     return this.#pages;
   }

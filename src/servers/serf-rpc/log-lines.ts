@@ -123,8 +123,8 @@ function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | un
       return [event.room === 'enough' ? 'INFO' : 'WARN', 'funknode', `free space for the log: ${event.room}`];
     case 'ailmentChanged':
       return event.ailment === undefined
-        ? ['INFO', 'funknode', 'fit to lead again']
-        : ['WARN', 'funknode', `unfit to lead: ${event.ailment}`];
+        ? ['INFO', 'funknode', 'healthy enough to be the leader again']
+        : ['WARN', 'funknode', `too unhealthy to be the leader: ${event.ailment}`];
     case 'dropped':
       return ['DEBUG', 'funknode', `dropped a message from a peer: ${event.where}: ${event.reason}`];
     case 'stopped':

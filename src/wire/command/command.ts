@@ -202,7 +202,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 
 /** With the first version that reads it, for those that do not. */
 export function writeFeature(out: ByteWriter, number: number): void {
-  const { since } = present(FEATURES[number - 1], 'only known features are written');
+  const { since } = present(FEATURES[number - 1], 'only known features may be written');
   out.text(since).varint(number);
 }
 

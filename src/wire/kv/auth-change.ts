@@ -135,7 +135,7 @@ export function readAuthChange(reader: ByteReader): AuthChange {
     case 'deleteAllTokens':
       return { kind };
     case undefined:
-      throw new DecodeError(`change ${number} of users and roles is unknown`);
+      throw new DecodeError(`unknown user or role change ${number}`);
     default:
       return unreachable(kind);
   }
@@ -147,7 +147,7 @@ export function writePermission(out: ByteWriter, { allows, key, rangeEnd }: KeyP
 
 export function readPermission(reader: ByteReader): KeyPermission {
   const allows = ALLOWED[reader.u8()];
-  if (allows === undefined) throw new DecodeError('a permission for keys is unknown');
+  if (allows === undefined) throw new DecodeError('unknown key permission');
   return { allows, key: reader.blob(), rangeEnd: reader.blob() };
 }
 
@@ -167,7 +167,7 @@ export function writeToken(
 export function readToken(reader: ByteReader): AccessToken {
   const [id, secretHash, number] = [reader.text(), reader.text(), reader.u8()];
   const role = NODE_KINDS[number - 1];
-  if (number !== 0 && role === undefined) throw new DecodeError('the use of a token is unknown');
+  if (number !== 0 && role === undefined) throw new DecodeError('unknown token purpose');
   const use: AccessToken['use'] = role === undefined ? { kind: 'login', user: reader.text() } : { kind: 'join', role };
   const [endsAt, isForOneUse, authority] = [reader.varint(), reader.u8() === 1, reader.text()];
   return { id, secretHash, use, endsAt, isForOneUse, authority };
@@ -195,7 +195,7 @@ export function readExchange(reader: ByteReader): AuthorityExchange | undefined 
   const number = reader.u8();
   if (number === 0) return undefined;
   const phase = PHASES[number - 1];
-  if (phase === undefined) throw new DecodeError('the phase of an exchange of the authority is unknown');
+  if (phase === undefined) throw new DecodeError('unknown CA rotation phase');
   return { phase, former: reader.text(), next: reader.text(), gossipKey: reader.text() };
 }
 
@@ -209,6 +209,6 @@ export function readShutOut(reader: ByteReader): ShutOutNode {
 
 function readNodeId(reader: ByteReader): NodeId {
   const node = reader.text();
-  if (!isNodeId(node)) throw new DecodeError('the id of a node is malformed');
+  if (!isNodeId(node)) throw new DecodeError('a node id is malformed');
   return node;
 }

@@ -67,7 +67,7 @@ export function readAuthView(reader: ByteReader): AuthView {
 /** A count, and as many parts. */
 export function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
-  if (count > COUNT_MAX) throw new DecodeError(`${count} parts of an answer`);
+  if (count > COUNT_MAX) throw new DecodeError(`too many items in a response: ${count}`);
   const list: T[] = [];
   for (let i = 0; i < count; i++) list.push(readOne());
   return list;

@@ -166,7 +166,7 @@ export function decodeKvBatch(bytes: Uint8Array): KvBatch {
   if (format !== FORMAT) throw new DecodeError(`key-value batch format ${format} is unknown`);
   const timeMs = reader.varint();
   const count = reader.varint();
-  if (count > KV_BATCH_ITEMS_MAX) throw new DecodeError(`${count} requests in one batch`);
+  if (count > KV_BATCH_ITEMS_MAX) throw new DecodeError(`too many requests in one batch: ${count}`);
   const items: KvItem[] = [];
   for (let i = 0; i < count; i++) {
     const end = reader.varint() + reader.at;
@@ -220,7 +220,7 @@ function readSessionMark(reader: ByteReader): SessionMark {
 
 function readCheckpoints(reader: ByteReader): LeaseCheckpoint[] {
   const count = reader.varint();
-  if (count > LEASE_CHECKPOINTS_MAX) throw new DecodeError(`${count} leases in one request`);
+  if (count > LEASE_CHECKPOINTS_MAX) throw new DecodeError(`too many leases in one request: ${count}`);
   const leases: LeaseCheckpoint[] = [];
   for (let i = 0; i < count; i++) leases.push({ id: readLease(reader), remainingMs: reader.varint() });
   return leases;

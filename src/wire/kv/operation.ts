@@ -26,7 +26,7 @@ export function readMutation(reader: ByteReader): KvMutation {
   const kind = reader.u8();
   if (kind === TXN) return readTransaction(reader);
   const operation = readOperationOf(kind, reader);
-  if (operation.kind === 'range') throw new DecodeError('a range alone changes nothing');
+  if (operation.kind === 'range') throw new DecodeError('a range request is not a mutation');
   return operation;
 }
 
@@ -79,7 +79,7 @@ function readOperationOf(kind: number, reader: ByteReader): KvOperation {
     case RANGE:
       return { kind: 'range', ...readQuery(reader) };
     default:
-      throw new DecodeError(`operation ${kind} on keys is unknown`);
+      throw new DecodeError(`unknown key operation ${kind}`);
   }
 }
 
@@ -108,7 +108,7 @@ function writeCompare(out: ByteWriter, compare: KvCompare): void {
 function readCompare(reader: ByteReader): KvCompare {
   const target = TARGETS[reader.u8()];
   const relation = RELATIONS[reader.u8()];
-  if (target === undefined || relation === undefined) throw new DecodeError('a comparison of keys is unknown');
+  if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
   const key = readKey(reader);
   if (target === 'value') return { key, relation, target, operand: reader.blob(KV_REQUEST_BYTES_MAX) };
   return { key, relation, target, operand: reader.varint() };
@@ -116,7 +116,7 @@ function readCompare(reader: ByteReader): KvCompare {
 
 function readList<T>(reader: ByteReader, readOne: (reader: ByteReader) => T): T[] {
   const count = reader.varint();
-  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`${count} parts in a transaction`);
+  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
   const parts: T[] = [];
   for (let i = 0; i < count; i++) parts.push(readOne(reader));
   return parts;

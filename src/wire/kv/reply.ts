@@ -69,7 +69,7 @@ export function readReply(reader: ByteReader): KvReply {
   if (kind === 1) return { kind: 'done', revision: reader.varint(), result: readResult(reader, 0) };
   if (kind !== 2) throw new DecodeError(`key-value reply ${kind} is unknown`);
   const code = STATE_REFUSALS[reader.u8()];
-  if (code === undefined) throw new DecodeError('a refusal of the key-value state is unknown');
+  if (code === undefined) throw new DecodeError('unknown error code in a key-value reply');
   return { kind: 'refused', code, reason: reader.text(REASON_BYTES_MAX) };
 }
 
@@ -101,7 +101,7 @@ export function readAnswer(reader: ByteReader): CarriedAnswer {
       return { kind: 'reply', reply: readReply(reader) };
     case 2: {
       const code = REFUSALS[reader.u8()];
-      if (code === undefined) throw new DecodeError('a refusal of a key-value request is unknown');
+      if (code === undefined) throw new DecodeError('unknown error code for a rejected key-value request');
       return { kind: 'refused', code, reason: reader.text(REASON_BYTES_MAX) };
     }
     case 3:
@@ -109,7 +109,7 @@ export function readAnswer(reader: ByteReader): CarriedAnswer {
     case 4:
       return { kind: 'store', revision: reader.varint(), result: readStoreResult(reader) };
     default:
-      throw new DecodeError(`key-value answer ${kind} is unknown`);
+      throw new DecodeError(`key-value response ${kind} is unknown`);
   }
 }
 
@@ -214,7 +214,7 @@ function readStoreResult(reader: ByteReader): StoreOnlyResult {
     case 5:
       return { kind: 'auth', auth: readAuthView(reader) };
     default:
-      throw new DecodeError(`result ${number} for a client of etcd is unknown`);
+      throw new DecodeError(`unknown etcd result type ${number}`);
   }
 }
 

@@ -92,7 +92,7 @@ export function readCarried(reader: ByteReader): CarriedRequest {
     case ITEM: {
       const item = reader.blob();
       const read = decodeKvItem(item);
-      if (!isForPeers(read)) throw new DecodeError(`a peer may not ask for ${read.kind}`);
+      if (!isForPeers(read)) throw new DecodeError(`a peer must not request ${read.kind}`);
       return { kind: 'item', item };
     }
     case READ: {

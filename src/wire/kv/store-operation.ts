@@ -67,7 +67,7 @@ export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperatio
       if (depth > KV_TXN_PARTS_MAX) throw new DecodeError('transactions are nested too deeply');
       return readTransaction(reader, depth + 1);
     default:
-      throw new DecodeError(`operation ${kind} on keys is unknown`);
+      throw new DecodeError(`unknown key operation ${kind}`);
   }
 }
 
@@ -91,7 +91,7 @@ export function readStoreQuery(reader: ByteReader): StoreQuery {
   const range = { key: reader.blob(), rangeEnd: reader.blob(), limit: reader.varint() };
   const flags = readFlags(reader, 2);
   const [order, target] = [reader.u8(), TARGETS[reader.u8()]];
-  if (order >= ORDERS.length || target === undefined) throw new DecodeError('the order of a range is unknown');
+  if (order >= ORDERS.length || target === undefined) throw new DecodeError('unknown sort order in a range request');
   return {
     ...range,
     keysOnly: (flags & 1) !== 0,
@@ -133,7 +133,7 @@ function writeCompare(out: ByteWriter, compare: StoreCompare): void {
 
 function readCompare(reader: ByteReader): StoreCompare {
   const [target, relation] = [COMPARE_TARGETS[reader.u8()], RELATIONS[reader.u8()]];
-  if (target === undefined || relation === undefined) throw new DecodeError('a comparison of keys is unknown');
+  if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
   const range = { key: reader.blob(), rangeEnd: reader.blob(), relation };
   if (target === 'value') return { ...range, target, operand: reader.blob() };
   return target === 'lease'
@@ -143,7 +143,7 @@ function readCompare(reader: ByteReader): StoreCompare {
 
 function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
-  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`${count} parts in a transaction`);
+  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
   const parts: T[] = [];
   for (let i = 0; i < count; i++) parts.push(readOne());
   return parts;
@@ -156,6 +156,6 @@ function writeFlags(out: ByteWriter, flags: readonly boolean[]): void {
 
 function readFlags(reader: ByteReader, count: number): number {
   const bits = reader.u8();
-  if (bits >= 1 << count) throw new DecodeError(`flags ${bits} of an operation are unknown`);
+  if (bits >= 1 << count) throw new DecodeError(`unknown operation flags ${bits}`);
   return bits;
 }

@@ -67,10 +67,13 @@ export function packMessages(messages: readonly Uint8Array[]): Uint8Array[] {
 }
 
 export function makeCompound(parts: readonly Uint8Array[]): Uint8Array {
-  assert(parts.length > 0 && parts.length <= COMPOUND_PARTS_MAX, 'a compound has 1 to 127 parts');
+  assert(parts.length > 0 && parts.length <= COMPOUND_PARTS_MAX, 'a compound message must have 1 to 127 parts');
   const writer = new ByteWriter().u8(TYPE_COMPOUND).u8(parts.length);
   for (const part of parts) {
-    assert(part.length > 0 && part.length <= 0xffff, 'a part of a compound is neither empty nor larger than 64 KiB');
+    assert(
+      part.length > 0 && part.length <= 0xffff,
+      'a part of a compound message must be neither empty nor larger than 64 KiB',
+    );
     writer.u16(part.length);
   }
   for (const part of parts) writer.raw(part);
@@ -103,7 +106,7 @@ export function decompress(reader: MsgpackReader, outputBytesMax: number): Uint8
   if (algorithm !== 0) throw new DecodeError(`compression algorithm ${algorithm} is unknown`);
   if (buffer === undefined) throw new DecodeError('a compress message has no content');
   const output = lzwDecompress(buffer, outputBytesMax);
-  if (output.length === 0) throw new DecodeError('a compress message is empty inside');
+  if (output.length === 0) throw new DecodeError('a compress message is empty after decompression');
   return output;
 }
 
@@ -140,7 +143,7 @@ class Unpacker implements DecodedPacket {
     const count = bytes[1] ?? 0;
     const table = COMPOUND_HEADER_BYTES + count * COMPOUND_PART_BYTES;
     if (count === 0 || bytes.length < table) {
-      this.fail('truncatedCompound', `a compound of ${count} parts in ${bytes.length} bytes`);
+      this.fail('truncatedCompound', `a compound message of ${count} parts does not fit into ${bytes.length} bytes`);
       return;
     }
     let at = table;

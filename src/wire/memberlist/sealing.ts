@@ -61,7 +61,7 @@ export interface SealOptions {
 
 export function seal(message: Uint8Array, { key, nonce, additionalData, version = 1 }: SealOptions): Uint8Array {
   const name = CIPHERS[key.length];
-  assert(name !== undefined && nonce.length === NONCE_BYTES, 'a key of 16, 24 or 32 bytes and a nonce of 12');
+  assert(name !== undefined && nonce.length === NONCE_BYTES, 'the key must have 16, 24 or 32 bytes, and the nonce 12');
   const cipher = createCipheriv(name, key, nonce, { authTagLength: TAG_BYTES });
   cipher.setAAD(additionalData);
   const content = cipher.update(version === 0 ? pad(message) : message);
@@ -89,7 +89,7 @@ export function open(sealed: Uint8Array, keys: readonly Uint8Array[], additional
 
 function openWith(key: Uint8Array, sealed: Uint8Array, additionalData: Uint8Array): Uint8Array | undefined {
   const name = CIPHERS[key.length];
-  assert(name !== undefined, 'keys were checked when they came');
+  assert(name !== undefined, 'keys must be validated when they are added');
   const nonce = sealed.subarray(VERSION_BYTES, HEADER_BYTES);
   const decipher = createDecipheriv(name, key, nonce, { authTagLength: TAG_BYTES });
   decipher.setAAD(additionalData);

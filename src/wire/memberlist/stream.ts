@@ -67,7 +67,7 @@ const COMPRESSED_BYTES_MAX: number = STREAM_USER_BYTES_MAX;
 const MORE: StreamProgress = { kind: 'more' };
 
 export function encodePushPull(state: Omit<PushPull, 'kind'>): Uint8Array {
-  assert(state.userState.length <= STREAM_USER_BYTES_MAX, 'the user state of a push/pull is at most 20 MiB');
+  assert(state.userState.length <= STREAM_USER_BYTES_MAX, 'the user state of a push/pull must not exceed 20 MiB');
   const writer = new MsgpackWriter(256 + state.nodes.length * 160 + state.userState.length).u8(TYPE_PUSH_PULL);
   writer.mapHeader(3).text('Join').bool(state.join).text('Nodes').int(state.nodes.length);
   writer.text('UserStateLen').int(state.userState.length);
@@ -186,7 +186,7 @@ class PushPullBody {
 
   constructor(header: WireHeader, at: number) {
     if (header.Nodes < 0 || header.Nodes > STREAM_NODES_MAX)
-      throw new DecodeError(`a push/pull of ${header.Nodes} nodes`);
+      throw new DecodeError(`invalid number of nodes in a push/pull: ${header.Nodes}`);
     this.#join = header.Join;
     this.#count = header.Nodes;
     this.#userSize = userLength(header.UserStateLen);
@@ -330,7 +330,7 @@ function rawEnd(received: Uint8Array, at: number): number {
   if (width === undefined) return at + 1 + (tag >= 0xa0 && tag <= 0xbf ? tag & 0x1f : 0);
   if (at + 1 + width > received.length) throw new NeedMoreBytes('a length is missing');
   const size = width === 1 ? view.getUint8(at + 1) : width === 2 ? view.getUint16(at + 1) : view.getUint32(at + 1);
-  if (size > COMPRESSED_BYTES_MAX) throw new DecodeError(`a compressed message of ${size} bytes`);
+  if (size > COMPRESSED_BYTES_MAX) throw new DecodeError(`a compressed message is too large: ${size} bytes`);
   return at + 1 + width + size;
 }
 
@@ -344,7 +344,7 @@ const RAW_LENGTH_WIDTHS: ReadonlyMap<number, number> = new Map([
 ]);
 
 function userLength(size: number): number {
-  if (size < 0 || size > STREAM_USER_BYTES_MAX) throw new DecodeError(`user bytes of length ${size}`);
+  if (size < 0 || size > STREAM_USER_BYTES_MAX) throw new DecodeError(`invalid length of user data: ${size}`);
   return size;
 }
 

@@ -274,7 +274,8 @@ export class MsgpackReader {
   }
 
   #take(count: number): number {
-    if (count > this.left) throw new NeedMoreBytes(`needs ${count} bytes at ${this.#at}, has ${this.left}`);
+    if (count > this.left)
+      throw new NeedMoreBytes(`expected ${count} bytes at offset ${this.#at}, but only ${this.left} are left`);
     const at = this.#at;
     this.#at += count;
     return at;

@@ -48,7 +48,7 @@ export class MsgpackWriter {
   /** Any integer of 64 bits, in the fewest bytes; non-negative ones always in the unsigned family. */
   int(value: number | bigint): this {
     if (typeof value === 'bigint') return this.#wideInt(value);
-    assert(Number.isSafeInteger(value), 'an integer to write is safe');
+    assert(Number.isSafeInteger(value), 'an integer must be a safe integer to be written');
     if (value < 0) return this.#negativeInt(value);
     if (value < 0x80) this.#out.u8(value);
     else if (value < 0x100) this.#out.u8(0xcc).u8(value);
@@ -111,7 +111,10 @@ export class MsgpackWriter {
   }
 
   #header(count: number, fix: number, wide: number): this {
-    assert(Number.isSafeInteger(count) && count >= 0 && count < TWO_32, 'a map or array has fewer than 2^32 entries');
+    assert(
+      Number.isSafeInteger(count) && count >= 0 && count < TWO_32,
+      'a map or array must have fewer than 2^32 entries',
+    );
     if (count < 16) this.#out.u8(fix | count);
     else if (count < 0x1_0000) this.#out.u8(wide).u16(count);
     else this.#out.u8(wide + 1).u32(count);
@@ -134,7 +137,7 @@ export class MsgpackWriter {
   #wideInt(value: bigint): this {
     if (value >= BigInt(Number.MIN_SAFE_INTEGER) && value <= BigInt(Number.MAX_SAFE_INTEGER))
       return this.int(Number(value));
-    assert(value >= -(1n << 63n) && value < 1n << 64n, 'an integer to write has 64 bits');
+    assert(value >= -(1n << 63n) && value < 1n << 64n, 'an integer must fit into 64 bits to be written');
     const bits = BigInt.asUintN(64, value);
     this.#out
       .u8(value < 0n ? 0xd3 : 0xcf)

@@ -301,10 +301,10 @@ function readMessage(reader: ByteReader): PeerMessage {
       const term = reader.varint() as Term;
       const commitIndex = reader.varint() as LogIndex;
       const count = reader.varint();
-      if (count > ENTRIES_MAX) throw new DecodeError(`${count} entries in one frame`);
+      if (count > ENTRIES_MAX) throw new DecodeError(`too many entries in one frame: ${count}`);
       const entries = Array.from({ length: count }, () => readEntry(reader));
       const isInOrder = entries.every((entry, i) => entry.index === (entries[0]?.index ?? 0) + i);
-      if (!isInOrder) throw new DecodeError('entries to follow have a gap');
+      if (!isInOrder) throw new DecodeError('the entries for a following node have a gap');
       return { kind: 'followEntries', leader, term, commitIndex, entries };
     }
     case 5: {
@@ -368,7 +368,7 @@ function readForwardedAnswer(reader: ByteReader): ForwardedAnswer {
 
 function readList<T>(reader: ByteReader, readOne: (reader: ByteReader) => T): T[] {
   const count = reader.varint();
-  if (count > ENTRIES_MAX) throw new DecodeError(`${count} requests in one frame`);
+  if (count > ENTRIES_MAX) throw new DecodeError(`too many requests in one frame: ${count}`);
   const list: T[] = [];
   for (let i = 0; i < count; i++) list.push(readOne(reader));
   return list;
@@ -380,7 +380,7 @@ function readHandOver(reader: ByteReader): PeerMessage {
   const fromBoot = reader.varint() as Boot;
   const toBoot = reader.varint() as Boot;
   const count = reader.varint();
-  if (count > PIECES_MAX) throw new DecodeError(`${count} pieces of state in one frame`);
+  if (count > PIECES_MAX) throw new DecodeError(`too many pieces of state in one frame: ${count}`);
   const pieces = Array.from({ length: count }, (): StatePiece => {
     const shard = reader.varint() as ShardId;
     return {

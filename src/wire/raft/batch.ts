@@ -57,8 +57,8 @@ export function encodeBatch(into: Uint8Array, fields: BatchFields, payloads: rea
     at += payload.length;
   }
   const payloadSize = at - BATCH_HEADER_BYTES;
-  assert(payloadSize <= BATCH_PAYLOAD_BYTES_MAX, 'a batch is within its size limit');
-  assert(into.length === batchSize(payloadSize), 'a batch fills its room');
+  assert(payloadSize <= BATCH_PAYLOAD_BYTES_MAX, 'a batch must not exceed its size limit');
+  assert(into.length === batchSize(payloadSize), 'a batch must fill the space allocated for it');
   into.fill(0, at);
   into.fill(0, 0, BATCH_HEADER_BYTES);
   const view = new DataView(into.buffer, into.byteOffset, BATCH_HEADER_BYTES);
@@ -83,11 +83,11 @@ export function readBatchHeader(bytes: Uint8Array, at: number): BatchHeader | Fo
   if (at + BATCH_HEADER_BYTES > bytes.length) return new FormatFault(at, 'the file ends inside a batch header');
   const header = bytes.subarray(at, at + BATCH_HEADER_BYTES);
   const view = new DataView(header.buffer, header.byteOffset, BATCH_HEADER_BYTES);
-  if (view.getUint32(0) !== MAGIC) return new FormatFault(at, 'no batch begins here');
+  if (view.getUint32(0) !== MAGIC) return new FormatFault(at, 'no batch starts here');
   if (view.getUint32(4) !== crc32c(header.subarray(8)))
     return new FormatFault(at, 'the checksum of a batch header is wrong');
   if (view.getUint32(36) !== chainOf(header))
-    return new FormatFault(at, 'the chain of a batch does not follow from its header');
+    return new FormatFault(at, 'the chain value of a batch does not match its header');
   const numbers = [8, 16, 40, 48, 56].map((offset) => getU64(view, offset));
   if (!numbers.every(Number.isSafeInteger)) return new FormatFault(at, 'a number in a batch header is above 2^53 - 1');
   const [sequence, segment, tailTerm, tailIndex, truncatedFrom] = numbers as [number, number, number, number, number];
@@ -126,7 +126,7 @@ function chainOf(header: Uint8Array): number {
 }
 
 function putU64(view: DataView, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, 'a batch header holds safe, non-negative integers');
+  assert(Number.isSafeInteger(value) && value >= 0, 'a batch header must contain only non-negative safe integers');
   view.setUint32(at, Math.floor(value / TWO_32));
   view.setUint32(at + 4, value >>> 0);
 }

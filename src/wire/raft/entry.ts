@@ -25,9 +25,9 @@ const KINDS_BY_NUMBER: ReadonlyMap<number, EntryKind> = new Map(
 
 /** Appends `index term kind data` to `writer`. */
 export function writeEntry(writer: ByteWriter, entry: Entry): void {
-  assert(entry.data.length <= ENTRY_DATA_BYTES_MAX, 'an entry is within its size limit');
+  assert(entry.data.length <= ENTRY_DATA_BYTES_MAX, 'an entry must not exceed its size limit');
   writer.varint(entry.index).varint(entry.term);
-  writer.u8(present(KIND_NUMBERS[entry.kind], 'every entry kind has a number')).blob(entry.data);
+  writer.u8(present(KIND_NUMBERS[entry.kind], 'every entry kind must have a number')).blob(entry.data);
 }
 
 /**
@@ -37,7 +37,7 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
 export function readEntry(reader: ByteReader): Entry {
   const index = reader.varint() as LogIndex;
   const term = reader.varint() as Term;
-  if (index === 0 || term === 0) throw new DecodeError('an entry has neither index 0 nor term 0');
+  if (index === 0 || term === 0) throw new DecodeError('an entry has index 0 or term 0');
   const number = reader.u8();
   const kind = KINDS_BY_NUMBER.get(number);
   if (kind === undefined) throw new DecodeError(`entry kind ${number} is unknown`);
@@ -54,7 +54,7 @@ export function entrySize(entry: Entry): number {
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const writer = new ByteWriter(256).u8(CONFIGURATION_FORMAT);
   for (const members of listsOf(configuration)) {
-    assert(members.length <= CONFIGURATION_MEMBERS_MAX, 'a configuration list is within its limit');
+    assert(members.length <= CONFIGURATION_MEMBERS_MAX, 'a configuration list must not exceed its limit');
     writer.varint(members.length);
     for (const member of members) writer.text(member);
   }
@@ -72,12 +72,12 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const learnersNext = readMembers(reader);
   const autoLeave = reader.bool();
   reader.end();
-  if (voters.length === 0) throw new DecodeError('a configuration has at least one voter');
+  if (voters.length === 0) throw new DecodeError('a configuration has no voters');
   const voting = new Set<string>([...voters, ...votersOutgoing]);
-  if (learners.some((member) => voting.has(member))) throw new DecodeError('a learner is not a voter as well');
+  if (learners.some((member) => voting.has(member))) throw new DecodeError('a member is both a learner and a voter');
   const outgoing = new Set<string>(votersOutgoing);
   if (learnersNext.some((member) => !outgoing.has(member)))
-    throw new DecodeError('a coming learner is an outgoing voter');
+    throw new DecodeError('a future learner is not an outgoing voter');
   return { voters, votersOutgoing, learners, learnersNext, autoLeave };
 }
 
@@ -94,13 +94,13 @@ export function readLogId(reader: ByteReader): LogId {
 /** Sorted, without duplicates, each a member id; anything else is refused rather than repaired. */
 function readMembers(reader: ByteReader): MemberId[] {
   const count = reader.varint();
-  if (count > CONFIGURATION_MEMBERS_MAX) throw new DecodeError(`a configuration list has ${count} members`);
+  if (count > CONFIGURATION_MEMBERS_MAX) throw new DecodeError(`a configuration list has too many members: ${count}`);
   const members: MemberId[] = [];
   let previous = '';
   for (let i = 0; i < count; i++) {
     const text = reader.text(MEMBER_ID_BYTES_MAX);
-    if (!isMemberId(text)) throw new DecodeError('a configuration holds member ids only');
-    if (i > 0 && text <= previous) throw new DecodeError('a configuration list is sorted and free of duplicates');
+    if (!isMemberId(text)) throw new DecodeError('a configuration contains a malformed member id');
+    if (i > 0 && text <= previous) throw new DecodeError('a configuration list is unsorted or contains duplicates');
     members.push(text);
     previous = text;
   }

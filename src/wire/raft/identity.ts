@@ -35,7 +35,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity | FormatFault | 'new
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
   const version = Number(lines.get('funknode-identity'));
-  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'this is not an identity');
+  if (!Number.isSafeInteger(version)) return new FormatFault(0, 'not an identity file');
   if (version > IDENTITY_FORMAT_VERSION) return 'newer';
   const nodeId = lines.get('node') ?? '';
   const dataId = lines.get('stamp') ?? '';

@@ -97,15 +97,15 @@ export function readHardState(reader: ByteReader): HardState {
   const term = reader.varint() as Term;
   if (!reader.bool()) return { term, vote: null };
   const vote = reader.text(MEMBER_ID_BYTES_MAX);
-  if (!isMemberId(vote)) throw new DecodeError('a vote names a member');
+  if (!isMemberId(vote)) throw new DecodeError('a vote contains a malformed member id');
   return { term, vote };
 }
 
 export function writeRetention(writer: ByteWriter, retention: Retention): void {
-  assert(retention.snapshots.length <= SNAPSHOTS_MAX, 'at most two snapshots are kept');
+  assert(retention.snapshots.length <= SNAPSHOTS_MAX, 'at most two snapshots may be retained');
   writer.u8(retention.snapshots.length);
   for (const { lastLog, sha256 } of retention.snapshots) {
-    assert(sha256.length === SHA256_BYTES, 'a snapshot is named by its SHA-256');
+    assert(sha256.length === SHA256_BYTES, 'a snapshot must be identified by its SHA-256');
     writeLogId(writer, lastLog);
     writer.raw(sha256);
   }
@@ -114,7 +114,7 @@ export function writeRetention(writer: ByteWriter, retention: Retention): void {
 
 export function readRetention(reader: ByteReader): Retention {
   const count = reader.u8();
-  if (count > SNAPSHOTS_MAX) throw new DecodeError(`${count} snapshots are referenced, two at most are kept`);
+  if (count > SNAPSHOTS_MAX) throw new DecodeError(`${count} snapshots are referenced, but at most two are retained`);
   const snapshots: SnapshotReference[] = [];
   for (let i = 0; i < count; i++) {
     const lastLog = readLogId(reader);
@@ -133,7 +133,7 @@ function writeEntryRecord(writer: ByteWriter, entry: Entry): void {
   writer.u32(size).u8(TYPE_NUMBERS.entry).u8(0).u16(0);
   const start = writer.size;
   writeEntry(writer, entry);
-  assert(writer.size - start === size, 'an entry has the size it announced');
+  assert(writer.size - start === size, 'an entry must have its declared size');
 }
 
 function varintSize(value: number): number {

@@ -222,17 +222,17 @@ function readAppend(reader: ByteReader, term: Term): AppendReq {
   const readSeq = reader.varint();
   const cancelledTransfers = reader.varint();
   const count = reader.varint();
-  if (count > ENTRIES_MAX) throw new DecodeError(`an append has ${count} entries`);
+  if (count > ENTRIES_MAX) throw new DecodeError(`an append has too many entries: ${count}`);
   const entries: Entry[] = [];
   let before = prev;
   for (let i = 0; i < count; i++) {
     const entry = readEntry(reader);
-    if (entry.index !== before.index + 1) throw new DecodeError('the entries of an append are contiguous');
-    if (entry.term < before.term) throw new DecodeError('the terms of an append do not fall');
+    if (entry.index !== before.index + 1) throw new DecodeError('the entries of an append are not contiguous');
+    if (entry.term < before.term) throw new DecodeError('the terms of an append decrease');
     entries.push(entry);
     before = entry;
   }
-  if (before.term > term) throw new DecodeError("an append holds no term above the sender's");
+  if (before.term > term) throw new DecodeError("an append contains a term above the sender's");
   return { kind: 'appendReq', term, prev, entries, commit, readSeq, cancelledTransfers };
 }
 

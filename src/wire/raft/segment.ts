@@ -44,7 +44,7 @@ export interface SegmentHeader {
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
-  assert(header.memberHash.length === MEMBER_HASH_BYTES, 'a member hash has eight bytes');
+  assert(header.memberHash.length === MEMBER_HASH_BYTES, 'a member hash must have eight bytes');
   const writer = new ByteWriter(SEGMENT_HEADER_BYTES)
     .u32(MAGIC)
     .u32(LOG_FORMAT_VERSION)
@@ -60,7 +60,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   writeRetention(writer, header.retention);
   writer.bool(header.tornTail !== undefined);
   if (header.tornTail !== undefined) writeLogId(writer, header.tornTail);
-  assert(writer.size <= SEGMENT_HEADER_BYTES - 4, 'a segment header is at most 4,092 bytes');
+  assert(writer.size <= SEGMENT_HEADER_BYTES - 4, 'a segment header must not exceed 4,092 bytes');
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   bytes.set(writer.finish());
   new DataView(bytes.buffer).setUint32(SEGMENT_HEADER_BYTES - 4, crc32c(bytes.subarray(0, SEGMENT_HEADER_BYTES - 4)));

@@ -39,7 +39,7 @@ export interface SnapshotFile {
 
 /** The file in pieces of about 64 KiB, in order; returns its SHA-256. */
 export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Generator<Uint8Array, Uint8Array> {
-  assert(bytes.length <= SNAPSHOT_BYTES_MAX, 'a snapshot is within its size limit');
+  assert(bytes.length <= SNAPSHOT_BYTES_MAX, 'a snapshot must not exceed its size limit');
   const hash = createHash('sha256');
   const header = encodeHeader(meta);
   hash.update(header);
@@ -72,7 +72,7 @@ export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault
     const blocks: Uint8Array[] = [];
     let totalSize = 0;
     for (let size = reader.u32(); size !== 0; size = reader.u32()) {
-      if (size > BLOCK_BYTES) throw new DecodeError(`a block has ${size} bytes`);
+      if (size > BLOCK_BYTES) throw new DecodeError(`invalid block size: ${size} bytes`);
       const crc = reader.u32();
       const block = reader.raw(size);
       if (crc32c(block) !== crc) throw new DecodeError('the checksum of a block is wrong');

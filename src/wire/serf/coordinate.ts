@@ -32,7 +32,8 @@ export function decodeCoordinatePayload(
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);
     const version = reader.byte();
-    if (version !== VERSION) return { kind: 'undecodable', reason: `coordinate payload of version ${version}` };
+    if (version !== VERSION)
+      return { kind: 'undecodable', reason: `unsupported coordinate payload version ${version}` };
     const { Adjustment, Error, Height, Vec } = reader.struct<Fields>(
       {
         Adjustment: (r) => r.float64(),

@@ -217,7 +217,7 @@ function decodeRelay(reader: MsgpackReader): Relay {
   );
   const { IP, Port, Zone } = head.DestAddr;
   const message = reader.raw(reader.left);
-  if (message.length === 0) throw new DecodeError('a relay holds no message');
+  if (message.length === 0) throw new DecodeError('a relay contains no message');
   return { kind: 'relay', address: IP, port: Port, zone: Zone, node: head.DestName, message };
 }
 

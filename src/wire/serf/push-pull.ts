@@ -50,7 +50,7 @@ export function decodePushPull(bytes: Uint8Array): PushPullState | SerfDecodeFai
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);
     const type = reader.byte();
-    if (type !== SERF_TYPE.pushPull) throw new DecodeError(`push/pull state begins with type ${type}`);
+    if (type !== SERF_TYPE.pushPull) throw new DecodeError(`push/pull state starts with the unexpected type ${type}`);
     const raw = reader.struct<RawState>(STATE, NO_STATE);
     return {
       kind: 'pushPull',

@@ -144,7 +144,7 @@ export function verifyTagSet(
   if (digestOf(set).text !== digest.text) return 'its hash does not match';
   const tags = readTagSet(set);
   if (tags === undefined) return 'it is not a valid tag set encoding';
-  if (tags.has(TAG_SET)) return `it holds ${TAG_SET} itself`;
+  if (tags.has(TAG_SET)) return `it contains the tag ${TAG_SET} itself`;
   for (const [name, value] of carried)
     if (name !== TAG_SET && tags.get(name) !== value) return `tag ${name} differs from its value in gossip`;
   return tags;

@@ -89,7 +89,7 @@ export function decodeLeaseMessage(bytes: Uint8Array): LeaseMessage | DecodeErro
 
 /** One batch of a relay; at most {@link LEASE_BATCH_MAX} messages. */
 export function encodeLeaseBatch(messages: readonly LeaseMessage[]): Uint8Array {
-  assert(messages.length <= LEASE_BATCH_MAX, 'a lease batch is within its limit');
+  assert(messages.length <= LEASE_BATCH_MAX, 'a lease batch must not exceed its limit');
   const writer = new ByteWriter(8 + messages.length * 48).varint(messages.length);
   for (const message of messages) writeLeaseMessage(writer, message);
   return writer.finish();
@@ -122,7 +122,9 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       return;
     case 'refusal':
       writer.u8(REFUSAL).text(message.node).varint(message.boot).varint(message.seq);
-      writer.varint(message.term).u8(present(REASON_NUMBERS[message.reason], 'every reason has a number'));
+      writer
+        .varint(message.term)
+        .u8(present(REASON_NUMBERS[message.reason], 'every refusal reason must have a number'));
       return;
     case 'release':
       writer.u8(RELEASE).text(message.node).varint(message.boot);
@@ -147,7 +149,7 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
       const seq = reader.varint();
       const term = reader.varint() as Term;
       const reason = REASONS[reader.u8()];
-      if (reason === undefined) throw new DecodeError('a lease refusal gives no known reason');
+      if (reason === undefined) throw new DecodeError('a lease refusal has an unknown reason');
       return { kind: 'refusal', node, boot, seq, term, reason };
     }
     case RELEASE:
@@ -159,7 +161,7 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
 
 function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
   const seq = reader.varint();
-  if (seq === 0) throw new DecodeError('renewals are numbered from 1');
+  if (seq === 0) throw new DecodeError('a renewal has the sequence number 0');
   const appliedIndex = reader.varint() as LogIndex;
   const releasedVersion = reader.varint() as LogIndex;
   const flags = reader.u8();

@@ -47,7 +47,7 @@ export function readMapChange(reader: ByteReader, before: MapColumns): MapColumn
   const standbys = (before.standbys ?? []).map((column) =>
     readColumnChange(reader, { before: column, numbers, bound: owners.length, isStandby: true }),
   );
-  if (ownerOf.includes(NO_STANDBY)) throw new DecodeError('a change of a shard map leaves a shard without an owner');
+  if (ownerOf.includes(NO_STANDBY)) throw new DecodeError('a shard map change leaves a shard without an owner');
   const { shardCount, nextShardCount } = before;
   return {
     shardCount,
@@ -88,21 +88,21 @@ function mergeOwners(kept: readonly Owner[], added: readonly Owner[]): Owner[] {
   const owners = [...kept, ...added].sort((a, b) => (a.node < b.node ? -1 : 1));
   for (let i = 1; i < owners.length; i++) {
     if ((owners[i - 1] as Owner).node === (owners[i] as Owner).node)
-      throw new DecodeError('a change of a shard map names a node twice');
+      throw new DecodeError('a shard map change lists a node twice');
   }
   return owners;
 }
 
 function readRemoved(reader: ByteReader, ownerCount: number): ReadonlySet<number> {
   const count = reader.varint();
-  if (count > ownerCount) throw new DecodeError('a change of a shard map removes more owners than there are');
+  if (count > ownerCount) throw new DecodeError('a shard map change removes more owners than the map has');
   const removed = new Set<number>();
   let at = -1;
   for (let i = 0; i < count; i++) {
     const step = reader.varint();
     at += step;
     if (step === 0 || at >= ownerCount)
-      throw new DecodeError('a change of a shard map removes an owner that is not there');
+      throw new DecodeError('a shard map change removes an owner that does not exist');
     removed.add(at);
   }
   return removed;
@@ -139,7 +139,7 @@ function readColumnChange(
   const column = new Uint16Array(before.length);
   for (let i = 0; i < before.length; i++) column[i] = numbers[before[i] as number] ?? NO_STANDBY;
   const runs = reader.varint();
-  if (runs > before.length) throw new DecodeError('a change of a column has more runs than shards');
+  if (runs > before.length) throw new DecodeError('a column change has more runs than shards');
   let at = 0;
   for (let i = 0; i < runs; i++) {
     at += reader.varint();

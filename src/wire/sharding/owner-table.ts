@@ -24,7 +24,7 @@ const RUNS = 3;
 
 /** Sorted by node id, each node once. */
 export function writeOwners(writer: ByteWriter, owners: readonly Owner[]): void {
-  assert(owners.length <= OWNERS_MAX, 'a map has no more owners than there are worker ids');
+  assert(owners.length <= OWNERS_MAX, 'a map must not have more owners than there are worker ids');
   writer.varint(owners.length);
   for (const owner of owners) writer.text(owner.node).varint(owner.boot).varint(owner.workerId);
 }
@@ -102,7 +102,7 @@ export function writeColumn(writer: ByteWriter, column: Uint16Array, bound: numb
     const start = writer.size;
     writer.u8(RUNS).varint(runs);
     writeRuns(writer, column);
-    assert(writer.size - start <= runs * 7 + 6, 'a run takes at most seven bytes');
+    assert(writer.size - start <= runs * 7 + 6, 'a run must not exceed seven bytes');
     return;
   }
   if (bound <= 256) {
@@ -169,7 +169,7 @@ function readRuns(reader: ByteReader, length: number, bound: number): Uint16Arra
     column.fill(value, at, at + count);
     at += count;
   }
-  if (at !== length) throw new DecodeError('the runs of a column leave shards out');
+  if (at !== length) throw new DecodeError('the runs of a column do not cover all shards');
   return column;
 }
 

@@ -91,7 +91,7 @@ function readRule(reader: ByteReader): ShardRule {
 function readRange(reader: ByteReader): ShardRange {
   const from = reader.varint();
   const to = atMost(reader.varint(), SHARD_COUNT_MAX - 1, 'a shard');
-  if (from > to) throw new DecodeError('a range of shards is backwards');
+  if (from > to) throw new DecodeError('a range of shards ends before it starts');
   return { from, to };
 }
 

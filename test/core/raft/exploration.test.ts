@@ -29,10 +29,10 @@ const NOTICES_AT_ONCE: Change = {
 
 /** Of the planted bugs, those that two elections or one of them with a command can show, and in what scope. */
 const SHOWN: readonly (readonly [string, Partial<Scope>])[] = [
-  ['P-1: a vote is not durable when it is given', {}],
-  ['P-1: a promise leaves before it is durable', {}],
-  ['P-25: a leader counts itself before its disk does', { hasSlowDisks: true }],
-  ['a second vote in one term', { timeouts: 2 }],
+  ['P-1: a vote is granted before it is durable', {}],
+  ['P-1: a message is sent before the state that it promises is durable', {}],
+  ['P-25: a leader counts its own entries before they are durable', { hasSlowDisks: true }],
+  ['a node votes twice in one term', { timeouts: 2 }],
 ];
 
 describe('the Raft core: small scopes', () => {

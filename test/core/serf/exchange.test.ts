@@ -185,7 +185,7 @@ describe('the table of members', () => {
     const reaped = events.flatMap((event) => (event.kind === 'memberReaped' ? [event.member.name] : []));
     assert.deepEqual(reaped, ['b', 'c', 'a']);
     memberRecords.check();
-    assert.throws(() => memberRecords.onJoined(swimMember('g'), 11), /more records than members present/);
+    assert.throws(() => memberRecords.onJoined(swimMember('g'), 11), /more records than present members/);
   });
 
   it('shows meta that is no map as no tags, and knows members by their address while they are there', () => {

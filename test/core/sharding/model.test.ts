@@ -9,14 +9,14 @@ import { PLANTED, plant } from './model/mistakes.ts';
 const SEEDS = budget({ quick: 20, full: 200, long: 20_000 });
 /** Mistakes that a storm finds quickly, and the seeds that this may take. The others have step tests of their own. */
 const BUDGETS: Readonly<Record<string, number>> = {
-  'O-1: losers go on serving while a map is pending': 10,
+  'O-1: old owners keep serving while a map is pending': 10,
   'O-2: a grant counts from its receipt': 60,
   'O-3: the grant of the predecessor is kept': 60,
   'O-7: winners start on the proposal': 10,
   'O-9: granting without a leader lease': 10,
   'O-13: a new boot is trusted without a lock': 30,
   'O-13: a lock is trusted from a boot that may be the older one': 200,
-  'O-14: a new leader waits for nobody': 30,
+  'O-14: a new leader does not wait for old leases to expire': 30,
   'O-17: any acknowledgement will do': 10,
   'section 1: an owner is known by its id alone': 30,
   'section 1: nobody looks for a suspended guest': 60,

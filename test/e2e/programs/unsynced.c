@@ -1,9 +1,10 @@
 /*
- * Preloaded into a node, keeps a journal of everything below UNSYNCED_FOLDER that a power cut may undo: what was written and not synced, names
- * that were made, changed or removed and whose folder was not synced. After kill -9 the test undoes it (test/e2e/unsynced.ts). Beside it:
- * UNSYNCED_FAIL=n lets the n-th fdatasync fail with EIO, once; UNSYNCED_LIE=1 lets all of them succeed and sync nothing.
+ * This library is preloaded into a node. It journals everything under UNSYNCED_FOLDER that a power failure could undo:
+ * unsynced writes, and names that were created, changed or removed in a directory that was not synced. After kill -9,
+ * the test undoes these changes (test/e2e/unsynced.ts).
+ * UNSYNCED_FAIL=n makes the n-th fdatasync fail with EIO, once. UNSYNCED_LIE=1 makes every call succeed without syncing.
  *
- * A record: its kind, three numbers of 8 bytes (inode of the file or of the folder, offset or size, length), then that many bytes.
+ * A record consists of its kind, three 8-byte numbers (file or directory inode, offset or size, length), and the data.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -58,7 +59,7 @@ static uint64_t folder_of(const char *path) {
   return stat(dirname(copy), &found) == 0 ? found.st_ino : 0;
 }
 
-/* The file stays reachable under another name until the test is over, and its inode with it. */
+/* Keeps the file, and thus its inode, reachable under another name until the test ends. */
 static void save(const char *path, char *saved) {
   static int count = 0;
   struct stat found;
@@ -68,7 +69,7 @@ static void save(const char *path, char *saved) {
   if (REAL(link)(path, saved) != 0) saved[0] = 0;
 }
 
-/* What a write of `length` bytes at `at` takes the place of, and the size of the file before. */
+/* Records the bytes that a write of `length` bytes at `at` overwrites, and the previous size of the file. */
 static void before_write(int fd, off_t at, size_t length) {
   struct stat found;
   if (fstat(fd, &found) != 0 || !S_ISREG(found.st_mode)) return;

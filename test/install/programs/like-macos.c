@@ -7,7 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The values of macOS, which Linux does not use. */
+/* These are the macOS values, which Linux does not use. */
 #define MACOS_O_NONBLOCK 0x4
 #define MACOS_O_EXLOCK 0x20
 

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs a command beside an Avahi daemon of its own, in a network of its own. Called inside `unshare --net --mount`; the first
-# argument is a folder for sockets and settings, the rest is the command. Nothing of the machine's network or bus is touched.
+# Runs a command with a private Avahi daemon, in a private network namespace. Call it inside `unshare --net --mount`.
+# The first argument is a directory for sockets and settings, followed by the command. The host's network and D-Bus are not used.
 set -euo pipefail
 folder=$1
 shift

@@ -1,4 +1,4 @@
-# Cases for `promtool test rules`: what fires, and what a healthy cluster and usual work leave silent.
+# Test cases for `promtool test rules`: which alerts fire, and that none fire during normal operation.
 rule_files: [../../../grafana/alerts.yaml]
 evaluation_interval: 15s
 tests:

@@ -61,7 +61,7 @@ export class CommittedLog implements Checker {
     if (known === undefined) log[index] = mine;
     else if (known.term !== mine.term || known.kind !== mine.kind || known.digest !== mine.digest)
       throw new Violation(
-        `I-5: ${process.name} committed ${mine.kind} of term ${mine.term} at ${index}, others ${known.kind} of term ${known.term}`,
+        `I-5: ${process.name} committed ${mine.kind} of term ${mine.term} at ${index}, but others committed ${known.kind} of term ${known.term}`,
       );
   }
 
@@ -71,7 +71,9 @@ export class CommittedLog implements Checker {
       const known = log[index];
       const entry = written.entryAt(index);
       if (known !== undefined && known.knownIn < term && (entry === undefined || entry.term !== known.term))
-        throw new Violation(`I-4: ${process.name} leads without the committed entry ${index} of term ${known.term}`);
+        throw new Violation(
+          `I-4: ${process.name} is the leader without the committed entry ${index} of term ${known.term}`,
+        );
     }
   }
 }

@@ -81,7 +81,7 @@ export class DurablePromises implements Checker {
     if (configurations.some(({ voters, votersOutgoing }) => isHeldBy(voters) && isHeldBy(votersOutgoing))) return;
     const voters = configurations.map((configuration) => configuration.voters.join(',')).join(' or ');
     throw new Violation(
-      `I-13: ${process.name} calls entry ${index} committed, and only ${[...holders].join(',') || 'nobody'} of ${voters} hold it durably`,
+      `I-13: ${process.name} considers entry ${index} committed, but only ${[...holders].join(',') || 'nobody'} of ${voters} have it on disk`,
     );
   }
 }

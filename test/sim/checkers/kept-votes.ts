@@ -37,7 +37,7 @@ export class KeptVotes implements Checker {
     const problem = this.#findProblem(simulation, before.voters, removed);
     if (problem !== undefined)
       throw new Violation(
-        `I-35: ${process.name} takes the vote of ${removed.join()} of ${before.voters.length}: ${problem}`,
+        `I-35: ${process.name} removes the vote of ${removed.join()} of ${before.voters.length}: ${problem}`,
       );
   }
 

@@ -26,7 +26,7 @@ export class LamportTimes implements Checker {
     const before = this.#clocks.get(process);
     for (const clock of CLOCKS)
       if (before !== undefined && now[clock] < before[clock])
-        throw new Violation(`G-8: the ${clock} of ${process.name} fell from ${before[clock]} to ${now[clock]}`);
+        throw new Violation(`G-8: the ${clock} of ${process.name} decreased from ${before[clock]} to ${now[clock]}`);
     this.#clocks.set(process, now);
   }
 
@@ -35,7 +35,7 @@ export class LamportTimes implements Checker {
     const delivered = this.#delivered.get(process) ?? new Set<string>();
     this.#delivered.set(process, delivered);
     const key = `${event.name} at ${event.lamportTime}: ${fromUtf8(event.payload)}`;
-    if (delivered.has(key)) throw new Violation(`G-8: ${process.name} is told ${key} again`);
+    if (delivered.has(key)) throw new Violation(`G-8: ${process.name} received ${key} twice`);
     delivered.add(key);
     this.deliveries += 1;
   }

@@ -63,7 +63,7 @@ function compareSame(a: Known, b: Known, name: string): void {
     a.map.version === b.map.version &&
     a.owners.every((owner, shard) => owner === b.owners[shard]) &&
     a.map.epochs.every((epoch, shard) => epoch === b.map.epochs[shard]);
-  if (!isSame) throw new Violation(`SH-2: ${name} has another map at commit ${a.map.committedAt} than others`);
+  if (!isSame) throw new Violation(`SH-2: ${name} has a different map at commit ${a.map.committedAt} than other nodes`);
 }
 
 function compareEpochs(older: Known, newer: Known, name: string): void {

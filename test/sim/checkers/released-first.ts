@@ -46,7 +46,7 @@ export class ReleasedFirst implements Checker {
       const held = slotOf(own, shard, isOlder ? map.shardCount : map.nextShardCount) as ShardId | undefined;
       if (held === undefined || !loser.owns(held)) continue;
       throw new Violation(
-        `SO-1, SH-4: map ${map.version} gives shard ${shard} to ${owner.node} while ${loser.name} serves it still (map ${own.version})`,
+        `SO-1, SH-4: map ${map.version} assigns shard ${shard} to ${owner.node} while ${loser.name} still serves it (map ${own.version})`,
       );
     }
   }

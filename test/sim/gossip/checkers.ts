@@ -79,7 +79,7 @@ export class GossipCheckers {
       );
       assert.ok(
         isThere || member.incarnation > old,
-        `${observer.name} took up ${member.name}, which is gone, at ${member.incarnation}, after it had forgotten it at ${old}`,
+        `${observer.name} re-added the departed member ${member.name} at ${member.incarnation}, after forgetting it at ${old}`,
       );
       this.forgottenReturns += 1;
       return;
@@ -87,14 +87,14 @@ export class GossipCheckers {
     // G-3.
     assert.ok(
       member.incarnation >= before.incarnation,
-      `${observer.name} took ${member.name} from incarnation ${before.incarnation} back to ${member.incarnation}`,
+      `${observer.name} lowered ${member.name} from incarnation ${before.incarnation} to ${member.incarnation}`,
     );
     // G-2.
     if (event.kind !== 'memberJoined') return;
     assert.ok(before.state === 'dead' || before.state === 'left', `${member.name} joined while ${before.state}`);
     assert.ok(
       member.incarnation > before.incarnation,
-      `${observer.name} raised ${member.name} from the dead without a refutation of its own`,
+      `${observer.name} marked the dead member ${member.name} alive without a refutation from it`,
     );
     this.returns += 1;
   }
@@ -109,7 +109,7 @@ export class GossipCheckers {
     const highest = this.#own.get(name) ?? 0;
     assert.ok(
       incarnation <= highest,
-      `${observer.name} holds ${name} at ${incarnation}, which never was above ${highest}`,
+      `${observer.name} has ${name} at incarnation ${incarnation}, but it never exceeded ${highest}`,
     );
   }
 

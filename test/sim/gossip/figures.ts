@@ -74,7 +74,7 @@ export function spreadTable(cells: readonly Cell[]): string {
     ];
   });
   const head = ['nodes', 'loss', 'changes', '50 % know (ms)', '90 %', '99 %', 'all, median', "Serf's simulator, 99 %"];
-  return table([...head, 'somebody had to wait for push/pull'], rows);
+  return table([...head, 'some nodes had to wait for push/pull'], rows);
 }
 
 export function deathTable(cells: readonly Cell[]): string {
@@ -97,7 +97,7 @@ export function deathTable(cells: readonly Cell[]): string {
     ];
   });
   const head = ['nodes', 'loss', 'deaths', 'first probed in period', 'first suspected (s)', 'suspicion lasts (s)'];
-  return table([...head, 'first verdict (s)', 'all know: median, most (s)', 'first to last verdict (s)'], rows);
+  return table([...head, 'first verdict (s)', 'all know: median, max (s)', 'first to last verdict (s)'], rows);
 }
 
 export function alarmTable(cells: readonly Cell[]): string {
@@ -189,7 +189,7 @@ function spreadPlot(cells: readonly Cell[]): Plot {
   });
   series.push({ name: "Serf's simulator, no loss", points: simulator, style: 'theory', colour: 6 });
   return {
-    title: `A change reaches ${nodes} members`,
+    title: `Time for a change to reach ${nodes} members`,
     x: 'milliseconds since the change',
     y: '% of members that know',
     yMax: 100,
@@ -211,7 +211,7 @@ function sizePlot(cells: readonly Cell[], losses: readonly number[]): Plot {
     ];
   });
   return {
-    title: 'Until 99 % of the members know of a change',
+    title: 'Time until 99% of the members know of a change',
     x: 'members',
     y: 'milliseconds, mean',
     xScale: 'log',
@@ -229,7 +229,13 @@ function deathPlot(cells: readonly Cell[], losses: readonly number[]): Plot {
   const sizes = [...new Set(cells.map(({ nodes }) => nodes))];
   const theory = sizes.map((nodes): [number, number] => [nodes, expectedVerdictMs(LAN, nodes) / 1_000]);
   series.push({ name: 'theory: 2 intervals + suspicion', points: theory, style: 'theory', colour: 6 });
-  return { title: 'From death to the first verdict', x: 'members', y: 'seconds, mean', xScale: 'log', series };
+  return {
+    title: 'Time from a failure to its first detection',
+    x: 'members',
+    y: 'seconds, mean',
+    xScale: 'log',
+    series,
+  };
 }
 
 function slownessPlot(cells: readonly SlownessCell[]): Plot {
@@ -241,7 +247,7 @@ function slownessPlot(cells: readonly SlownessCell[]): Plot {
     return { name: kind, points, style: 'measured', colour };
   });
   const title = 'Healthy members declared dead while others are slow';
-  return { title, x: 'seconds for which they are slow, again and again', y: 'false deaths per node-hour', series };
+  return { title, x: 'duration of each repeated slowdown, in seconds', y: 'false deaths per node-hour', series };
 }
 
 export const NOTE: string = `SWIM expects the first probe of a dead member in period ${DETECTION_PERIODS_LIMIT.toFixed(2)}, for large clusters.`;

@@ -220,7 +220,10 @@ describe('simulated gossip: figures', () => {
     assert.deepEqual(drawn, ['gossip-death-size.svg', 'gossip-spread-size.svg', 'gossip-spread.svg']);
     for (const name of drawn) assert.doesNotMatch(readFileSync(join(folder, name), 'utf8'), /NaN|undefined|Infinity/);
     rmSync(folder, { recursive: true });
-    assert.throws(() => runCommandLine(['--loss', '2'], () => undefined), /--loss takes numbers from 0 to 0.5/);
+    assert.throws(
+      () => runCommandLine(['--loss', '2'], () => undefined),
+      /--loss requires comma-separated numbers from 0 to 0.5/,
+    );
   });
 
   it('100 members find each other by one address, and agree', (t) => {

@@ -32,7 +32,7 @@ const SLOWNESS = { nodes: 128, slow: 16, wellMs: 1_000, slowMs: [1_000, 2_000, 4
 function numbers(word: string, text: string, [least, most]: readonly [number, number]): number[] {
   const values = text.split(',').map(Number);
   if (values.some((value) => !(value >= least && value <= most)))
-    throw new Error(`--${word} takes numbers from ${least} to ${most}, with commas between them; not ${text}`);
+    throw new Error(`--${word} requires comma-separated numbers from ${least} to ${most}, not ${text}`);
   return values;
 }
 
@@ -56,8 +56,8 @@ export function runCommandLine(args: readonly string[], print: (text: string) =>
   const cells = study(plan, print);
   const slowness = values.slow ? studySlowness({ ...SLOWNESS, seeds: plan.seeds }, print) : [];
   print(`\nA change spreads: measured, medians / theory (ratio)\n\n${spreadTable(cells)}`);
-  print(`A member dies: measured / theory. ${NOTE}\n\n${deathTable(cells)}`);
-  print(`Left alone: measured / theory\n\n${alarmTable(cells)}`);
+  print(`A member fails: measured / theory. ${NOTE}\n\n${deathTable(cells)}`);
+  print(`Idle cluster: measured / theory\n\n${alarmTable(cells)}`);
   if (slowness.length > 0) print(`Slow members\n\n${slownessTable(slowness)}`);
   if (values.plots === undefined) return;
   for (const [name, plot] of plotsOf(cells, slowness)) {

@@ -36,9 +36,9 @@ export function form(count: number, options: WorldOptions): Formed {
 export function settle({ world, checkers }: Pick<Formed, 'world' | 'checkers'>): number {
   const isQuiet = (): boolean => world.up.every(({ swim }) => swim.stats.broadcastsQueued === 0);
   const tookMs = world.runUntil(() => isQuiet() && isAllAlive(world), { limitMs: SETTLE_LIMIT_MS, everyMs: 500 });
-  if (tookMs === undefined) throw new Error('gossip did not come to rest');
+  if (tookMs === undefined) throw new Error('gossip did not settle');
   checkers.atRest(world);
-  assert.ok(isAgreed(world), 'all see exactly all');
+  assert.ok(isAgreed(world), 'every node sees exactly the expected members');
   return tookMs;
 }
 
@@ -68,7 +68,7 @@ export function measureSpread({ world }: Formed, index: number): Spread {
   const wanted = world.up.length - 1;
   const tookMs = world.runUntil(() => times.length >= wanted, { limitMs: SPREAD_LIMIT_MS, everyMs: 50 });
   end();
-  if (tookMs === undefined) throw new Error(`only ${times.length} of ${wanted} heard of a change`);
+  if (tookMs === undefined) throw new Error(`only ${times.length} of ${wanted} received a change`);
   return { times, bytes: world.datagramBytes - bytes };
 }
 

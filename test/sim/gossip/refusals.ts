@@ -109,7 +109,7 @@ export function refusalTable({ nodes, losses, seeds, deaths: each }: StudyPlan):
   const head = [
     'members',
     'loss',
-    'first knows, all know: median, most (ms)',
+    'first knows, all know: median, max (ms)',
     `restarts reported, of ${seeds * each}`,
     'wronged',
   ];

@@ -60,7 +60,7 @@ describe('a member that wakes after the others have forgotten a death', () => {
 
   it('would do so if nothing but the rows remembered, as in memberlist', () => {
     const withoutMemory = (): unknown => sawItAlive(whileAsleep(1, { tombstoneMs: 0 }));
-    assert.throws(withoutMemory, /took up n4, which is gone, at 1, after it had forgotten it at 1/);
+    assert.throws(withoutMemory, /re-added the departed member n4 at 1, after forgetting it at 1/);
   });
 
   for (const end of ['killed', 'left'] as const)

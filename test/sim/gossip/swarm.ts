@@ -227,7 +227,10 @@ class Swarm {
     const holdsDead = ({ swim }: GossipNode): boolean => swim.member(victim.name)?.state === 'dead';
     const boundMs = deathBoundMs(LAN, world.up.length + 1);
     while (!world.up.every(holdsDead)) {
-      assert.ok(world.now - at < boundMs, `G-5: not all know within ${boundMs} ms that ${victim.name} has died`);
+      assert.ok(
+        world.now - at < boundMs,
+        `G-5: not all nodes detected within ${boundMs} ms that ${victim.name} has failed`,
+      );
       world.run(TURN_MS);
     }
     world.run(at + LAN.gossipToTheDeadMs - world.now);
@@ -235,7 +238,7 @@ class Swarm {
     assert.equal(
       forgetful?.name,
       undefined,
-      `G-5: ${forgetful?.name} has forgotten ${victim.name} while gossip still goes there`,
+      `G-5: ${forgetful?.name} has forgotten ${victim.name} while gossip is still being sent to it`,
     );
   }
 

@@ -176,7 +176,8 @@ describe('linearizability', () => {
       const operations = history(text);
       const verdict = checkLinearizable(REGISTER, operations);
       assert.equal(verdict.kind, 'illegal');
-      if (verdict.kind === 'illegal') assert.match(describeIllegal(operations, verdict), /there is no place for \[/);
+      if (verdict.kind === 'illegal')
+        assert.match(describeIllegal(operations, verdict), /there is no valid position for \[/);
     });
 
   it('judges 10,000 random small histories as trying every order does', () => {

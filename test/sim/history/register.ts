@@ -31,7 +31,7 @@ export function describeIllegal(
   { longest, stuckAt }: Extract<Verdict, { kind: 'illegal' }>,
 ): string {
   const line = (index: number): string => textOf(operations[index] as RegisterOperation);
-  return `after ${longest.slice(-8).map(line).join('; ')} there is no place for ${line(stuckAt)}`;
+  return `after ${longest.slice(-8).map(line).join('; ')}, there is no valid position for ${line(stuckAt)}`;
 }
 
 function textOf({ client, input, output, call, return: end }: RegisterOperation): string {

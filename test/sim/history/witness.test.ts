@@ -152,7 +152,7 @@ describe('the witness', () => {
     made.change(5, () => ({ reply: old }));
     assert.equal(made.judge().compared, 6);
     made.change(5, () => ({ reply: { ...done(old), revision: 3 } }));
-    assert.throws(() => made.judge(), /WITNESS: .* by the log it is/);
+    assert.throws(() => made.judge(), /WITNESS: .* according to the log it is/);
   });
 
   const LIES: Readonly<
@@ -165,39 +165,39 @@ describe('the witness', () => {
         assert(result.kind === 'range');
         return { reply: withResult(reply, { ...result, kvs: result.kvs.map((kv) => ({ ...kv, value: utf8('9') })) }) };
       },
-      /9 of a is what nobody wrote/,
+      /9 of a was never written/,
     ],
     'a read of what was long deleted': [
       4,
       ({ reply }) => ({ reply: { ...done(story().asked[1]?.reply), revision: done(reply).revision } }),
-      /by the log it is/,
+      /according to the log it is/,
     ],
     'a client whose reads go back': [4, () => ({ reply: story().asked[1]?.reply }), /had seen revision 4 before/],
     'a read that goes back to before a write of somebody else': [
       4,
       ({ request }) => ({ client: 7, request, reply: { kind: 'done', revision: 1, result: emptyRange() } }),
-      /it had ended before this was asked|stands before it/,
+      /it completed before this request started/,
     ],
     'a revision that the store never had': [
       4,
       ({ reply }) => ({ reply: { ...done(reply), revision: 9 } }),
-      /nothing in the log/,
+      /no log entry produces/,
     ],
     'a write that the log does not have': [
       2,
       ({ request }) => ({ request: { ...(request as Mutate), session: { session: 1, seq: 99, ackedBelow: 1 } } }),
-      /nothing in the log/,
+      /no log entry produces/,
     ],
-    'a refusal of what took effect': [2, () => ({ reply: 'none' }), /it was refused, and it is in the log/],
+    'a refusal of what took effect': [2, () => ({ reply: 'none' }), /it was refused, but it is in the log/],
     'what was there before, when it was something else': [
       2,
       ({ reply }) => ({ reply: withResult(reply, { kind: 'put', prev: undefined }) }),
-      /by the log it is/,
+      /according to the log it is/,
     ],
     'another number of deleted keys': [
       3,
       ({ reply }) => ({ reply: withResult(reply, { kind: 'delete', deleted: 2, prevs: [] }) }),
-      /by the log it is/,
+      /according to the log it is/,
     ],
   };
 
@@ -214,7 +214,7 @@ describe('the witness', () => {
     made.commit(open);
     made.read(1, query('a'));
     made.end({ ...open, call: 90 }, undefined);
-    assert.throws(() => made.judge(), /it had ended before this was asked/);
+    assert.throws(() => made.judge(), /it completed before this request started/);
   });
 
   it('refuses a second effect of one request, and two writes of one revision', () => {
@@ -226,7 +226,7 @@ describe('the witness', () => {
     assert.throws(() => made.judge(), /I-23: request .* takes effect again/);
     const twice = story();
     twice.asked.push({ ...(twice.asked[2] as AskedKv), client: 8 });
-    assert.throws(() => twice.judge(), /was told the same revision for another write/);
+    assert.throws(() => twice.judge(), /received the same revision for another write/);
   });
 
   it('accepts 2,000 random stories of many clients, and none of them with one answer changed', () => {

@@ -59,7 +59,7 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): 
     if (reply === undefined || reply === 'none') {
       if (markOf(request) === '') continue;
       if (effect === undefined) vanished += 1;
-      else if (reply === 'none') fail(one, 'it was refused, and it is in the log');
+      else if (reply === 'none') fail(one, 'it was refused, but it is in the log');
       else {
         happened += 1;
         if (effect.hasChanged) placed.push({ asked: one, revision: revisionOf(effect.reply), hasChanged: true });
@@ -70,8 +70,8 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): 
     compared += 1;
     const query = queryOf(request);
     const expected = query === undefined ? effect?.reply : model.readAt(reply.revision, query);
-    if (expected === undefined) fail(one, 'nothing in the log answers so');
-    else if (replyText(expected) !== replyText(reply)) fail(one, `by the log it is ${replyText(expected)}`);
+    if (expected === undefined) fail(one, 'no log entry produces this result');
+    else if (replyText(expected) !== replyText(reply)) fail(one, `according to the log it is ${replyText(expected)}`);
     // Where a stale read stands in time is nobody's promise.
     if (isStale(request)) continue;
     placed.push({ asked: one, revision: reply.revision, hasChanged: effect?.hasChanged === true });
@@ -104,9 +104,9 @@ function checkOrder(placed: Placed[]): void {
   for (const each of placed) {
     const { asked } = each;
     if (each.hasChanged && before?.hasChanged === true && before.revision === each.revision)
-      fail(asked, `client ${before.asked.client} was told the same revision for another write`);
+      fail(asked, `client ${before.asked.client} received the same revision for another write`);
     if (latest !== undefined && asked.return < latest.call)
-      fail(asked, `it had ended before this was asked, which stands before it: ${textOf(latest)}`);
+      fail(asked, `it completed before this request started, but this request is ordered before it: ${textOf(latest)}`);
     if (latest === undefined || asked.call > latest.call) latest = asked;
     before = each;
   }
@@ -121,7 +121,7 @@ function checkClients(asked: readonly AskedKv[]): void {
     if (reply === undefined || reply === 'none' || reply.kind === 'refused') continue;
     for (const { key, value } of shownIn(reply.result))
       if (value.length > 0 && !written.has(fromUtf8(value)))
-        fail(one, `${fromUtf8(value)} of ${fromUtf8(key)} is what nobody wrote`);
+        fail(one, `${fromUtf8(value)} of ${fromUtf8(key)} was never written`);
     if (isStale(request)) continue;
     const earlier = newest.get(client);
     if (earlier !== undefined && earlier.return < one.call && revisionOf(earlier.reply) > reply.revision)

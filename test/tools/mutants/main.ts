@@ -9,12 +9,12 @@ import { type Net, NETS } from './nets.ts';
 import { type Seeds, Trials, type Verdict } from './trials.ts';
 
 const USAGE = `npm run mutants -- --in raft|sharding|swim [--every 5] [--from 1] [--core 100] [--nodes 3] [--workers 1]
-  --every k --from i   every k-th mutant, beginning with the i-th
-  --only TEXT          those whose name holds this text, told in full
-  --ids FILE           those that this file names, as the output of a run does
-  --core N --nodes M   so many seeds of the core's simulator, and of whole nodes, for those that no step test notices
-  --list               name them and end
-  --all                also those that a review found to change nothing (equivalent.txt)`;
+  --every k --from i   test every k-th mutant, starting with the i-th
+  --only TEXT          test the mutants whose name contains this text, and print full details
+  --ids FILE           test the mutants listed in this file, in the output format of a run
+  --core N --nodes M   number of core and whole-node simulator seeds for mutants that no step test detects
+  --list               list the mutants and exit
+  --all                include the mutants that were reviewed as equivalent (equivalent.txt)`;
 
 const OPTIONS = {
   in: { type: 'string' },
@@ -52,7 +52,7 @@ const tried = sample.filter(({ key }) => values.all || !equivalent.has(key));
 const byNumber = new Map(tried.map((mutant) => [mutant.number, mutant]));
 
 if (values.list)
-  for (const { id, key } of sample) console.log(`${id}  ${equivalent.has(key) ? '(changes nothing) ' : ''}${key}`);
+  for (const { id, key } of sample) console.log(`${id}  ${equivalent.has(key) ? '(equivalent) ' : ''}${key}`);
 else await tryAll(net, { core: Number(values.core), nodes: Number(values.nodes) });
 
 async function tryAll(of: Net, seeds: Seeds): Promise<void> {
@@ -91,7 +91,7 @@ async function tryAll(of: Net, seeds: Seeds): Promise<void> {
   const by = ['steps', 'neighbours', 'core', 'nodes'].map((layer) => `${layer} ${tally.get(layer) ?? 0}`).join(', ');
   const score = ((100 * (done - survived)) / Math.max(1, done)).toFixed(1);
   console.log(
-    `${room}: ${done} mutants (${sample.length - tried.length} more change nothing), killed ${done - survived} (${by}), ` +
+    `${room}: ${done} mutants (${sample.length - tried.length} more are equivalent), killed ${done - survived} (${by}), ` +
       `survived ${survived}, score ${score} %, ${((performance.now() - startedAt) / 60_000).toFixed(1)} min`,
   );
 }

@@ -84,7 +84,7 @@ function readTrees(paths: readonly string[], use: (tree: Node, place: number) =>
     const program = api.updateSnapshot({ openProject: config }).getProject(config)?.program;
     for (const [place, path] of paths.entries()) {
       const tree = program?.getSourceFile(path);
-      if (tree === undefined) throw new Error(`${path} is not read`);
+      if (tree === undefined) throw new Error(`${path} could not be parsed`);
       use(tree, place);
     }
   } finally {

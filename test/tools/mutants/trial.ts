@@ -79,7 +79,7 @@ async function tryMutant(number: number): Promise<void> {
     }
   }
   const isPassed = tests.some(({ passed }) => passed.has(number));
-  say(`survived\t${isPassed ? 'all' : 'no step test comes by'}`);
+  say(`survived\t${isPassed ? 'all' : 'no step test reaches it'}`);
 }
 
 async function rehearse(): Promise<void> {
@@ -106,7 +106,7 @@ async function rehearse(): Promise<void> {
 
 async function rehearsed(layer: string, name: string, run: () => unknown): Promise<void> {
   const failure = await attempt(0, layer, name, run);
-  if (failure !== undefined) throw new Error(`without a mutant ${name} fails: ${failure}`);
+  if (failure !== undefined) throw new Error(`${name} fails even without a mutant: ${failure}`);
 }
 
 function recall(): void {

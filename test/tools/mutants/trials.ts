@@ -59,7 +59,7 @@ export class Trials {
         rest = rest.slice(1);
         tell(number, verdict);
       });
-      if (end === 'spoilt' && spoilt === rest[0]) throw new Error(`mutant ${spoilt}: a test fails without it as well`);
+      if (end === 'spoilt' && spoilt === rest[0]) throw new Error(`mutant ${spoilt}: a test also fails without it`);
       spoilt = end === 'spoilt' ? rest[0] : undefined;
       if (end !== 'spoilt' && rest.length === before) throw new Error('no mutant was tried');
     }
@@ -87,9 +87,9 @@ export class Trials {
     });
     let [open, layer, by] = [undefined as number | undefined, '', ''];
     let [longestMs, saidAt, isSpoilt] = [0, performance.now(), false];
-    let why = 'the process ended';
+    let why = 'the process exited';
     const onSilence = (): void => {
-      why = 'it stands still';
+      why = 'it hangs';
       child.kill('SIGKILL');
     };
     let silence = setTimeout(onSilence, PATIENCE_FIRST_MS);

@@ -83,7 +83,7 @@ export class ClusterJoin {
         router.send(step.member, { kind: 'request', id: 0, ask: 'hasAbandoned' }, effects);
         return;
       case 'conflict': {
-        const ours = present(ownMember.replica.clusterId, 'a node in a conflict has a cluster');
+        const ours = present(ownMember.replica.clusterId, 'a node in a cluster conflict must belong to a cluster');
         const { theirs, node, goesOn } = step.conflict;
         const advice = conflictAdvice(step.conflict, { ours, dataDir: config.dataDir });
         notify({ kind: 'clusterConflict', ours, theirs, node, goesOn, advice }, effects);
@@ -127,7 +127,7 @@ export class ClusterJoin {
 
   #abandon(into: ClusterId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver, self } = this.#context.ownMember;
-    const ours = present(replica.clusterId, 'an abandoned cluster has an id');
+    const ours = present(replica.clusterId, 'an abandoned cluster must have an id');
     // Nothing may write to the old log any more: its files are about to be moved away.
     shardingDriver.step({ kind: 'stopping' }, now, effects);
     replica.fallSilent('this node abandons its cluster', now, effects);
@@ -162,8 +162,8 @@ export class ClusterJoin {
   }
 
   onIdentified(clusterId: ClusterId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const pending = present(this.#pending, 'the disk records a cluster id only when asked');
-    assert(pending.clusterId === clusterId, 'the disk records the cluster id that it was given');
+    const pending = present(this.#pending, 'the disk must record a cluster id only on request');
+    assert(pending.clusterId === clusterId, 'the disk must record the requested cluster id');
     this.#context.clusterIdentity.bind(clusterId);
     if (pending.log === undefined) {
       this.#pending = undefined;

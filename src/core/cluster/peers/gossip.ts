@@ -151,7 +151,7 @@ export class Gossip {
       return;
     }
     if (this.#requests.delete(requestId)) {
-      assert(outcome.kind !== 'joined' && outcome.kind !== 'left', 'the outcome is of the kind of the request');
+      assert(outcome.kind !== 'joined' && outcome.kind !== 'left', 'the outcome must match the kind of the request');
       reply(requestId, { kind: 'gossip', outcome }, effects);
       return;
     }

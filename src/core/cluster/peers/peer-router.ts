@@ -142,7 +142,7 @@ export class PeerRouter {
     } else if (request.ask === 'endDrain') {
       this.#context.gracefulLeave.onEndDrain();
     } else if (!replica.isLeader) {
-      respond({ kind: 'refused', reason: 'does not lead', leader: replica.knownLeader(self, now).leader }, effects);
+      respond({ kind: 'refused', reason: 'not the leader', leader: replica.knownLeader(self, now).leader }, effects);
     } else {
       const isRetire = request.ask === 'retire';
       // Nodes before 0.3.0 only send `retire`, and only understand `done`.

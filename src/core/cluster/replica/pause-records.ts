@@ -26,7 +26,7 @@ export function writePauses(out: ByteWriter, pauses: readonly Pause[]): void {
 export function readPauses(bytes: Uint8Array): Pause[] {
   const reader = new ByteReader(bytes);
   const count = reader.varint();
-  if (count > PAUSES_MAX) throw new DecodeError(`${count} pauses in a state image`);
+  if (count > PAUSES_MAX) throw new DecodeError(`too many pauses in a state image: ${count}`);
   const pauses = Array.from({ length: count }, () => ({
     holder: reader.text(PAUSE_HOLDER_BYTES_MAX),
     reason: reader.text(PAUSE_REASON_BYTES_MAX),

@@ -180,7 +180,7 @@ export class Replica {
   }
 
   #openWith(consensus: Consensus, self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    assert(this.#consensus === undefined, 'a replica opens its log once');
+    assert(this.#consensus === undefined, 'a replica must open its log only once');
     this.#self = self;
     this.#consensus = consensus;
     this.tick(now, effects);

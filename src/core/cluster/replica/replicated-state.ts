@@ -147,7 +147,7 @@ export class ReplicatedState {
 
   /** Applies the next entry. State and applied index change together, or neither does. */
   apply(entry: Entry, wanted: WantedResults = 'none'): Applied {
-    assert(entry.index === this.#appliedIndex + 1, 'entries are applied in order, without gaps');
+    assert(entry.index === this.#appliedIndex + 1, 'entries must be applied in order, without gaps');
     const result = this.#effectOf(entry, wanted);
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
@@ -356,7 +356,7 @@ function decodeImage(bytes: Uint8Array): ImageParts {
     throw new DecodeError(`state image version ${version} is unknown`);
   const creation = readCreation(reader);
   const count = reader.varint();
-  if (count > EXCLUDED_MAX) throw new DecodeError(`${count} exclusions in a state image`);
+  if (count > EXCLUDED_MAX) throw new DecodeError(`too many exclusions in a state image: ${count}`);
   const excluded: MemberId[] = [];
   for (let i = 0; i < count; i++) {
     const member = reader.text(128);

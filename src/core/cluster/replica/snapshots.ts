@@ -246,7 +246,7 @@ export class Snapshots {
 
   install(meta: SnapshotMeta, effects: ClusterEffect[]): void {
     this.#isInstalling = true;
-    this.#received = present(this.#offered.get(meta), 'a snapshot is installed after it has come');
+    this.#received = present(this.#offered.get(meta), 'a snapshot must be received before it is installed');
     this.#offered.delete(meta);
     effects.push({ kind: 'installSnapshot', meta, bytes: this.#received.bytes });
   }

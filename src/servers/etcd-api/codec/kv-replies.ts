@@ -50,7 +50,7 @@ function writeResult(out: MessageWriter, result: Exclude<KvResult, Transaction>)
       if (result.deleted !== 0) out.number(2, result.deleted);
       return;
     case 'session':
-      return assert(false, 'clients of etcd have no sessions');
+      return assert(false, 'requests from etcd clients must not use sessions');
     default:
       unreachable(result);
   }

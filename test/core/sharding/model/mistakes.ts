@@ -4,7 +4,7 @@ import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/shard
 import type { RunOptions } from './cluster.ts';
 
 const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
-  'O-1: losers go on serving while a map is pending': { mayServe: (byActive) => byActive },
+  'O-1: old owners keep serving while a map is pending': { mayServe: (byActive) => byActive },
   'O-2: a grant counts from its receipt': { grantCountsFrom: (grant) => grant.receivedAt },
   'O-3: the grant of the predecessor is kept': { keepsAtReadiness: (what) => what === 'grant' },
   'O-3: open requests are kept': { keepsAtReadiness: (what) => what === 'openRequests' },
@@ -16,7 +16,9 @@ const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
   'O-13: a lock is trusted from a boot that may be the older one': {
     isProvenDead: (older) => older.newLocked && older.isVoter,
   },
-  'O-14: a new leader waits for nobody': { lastGrantAt: (times) => times.recordedAt ?? Number.NEGATIVE_INFINITY },
+  'O-14: a new leader does not wait for old leases to expire': {
+    lastGrantAt: (times) => times.recordedAt ?? Number.NEGATIVE_INFINITY,
+  },
   'O-17: any acknowledgement will do': { isAcknowledged: (released) => released > 0 },
   'section 1: an owner is known by its id alone': { isSameOwner: (a, b) => a.node === b.node },
 };
