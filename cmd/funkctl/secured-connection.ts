@@ -85,7 +85,10 @@ export async function connectAt(
 function seenAt(at: Endpoint): ReturnType<typeof findCredential> {
   return findCredential(at, { signal: AbortSignal.timeout(LOOK_MS) }).catch((error: unknown) => {
     if (error instanceof Error && error.name === 'TimeoutError')
-      return { kind: 'notSecured', silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(LOOK_MS)}` };
+      return {
+        kind: 'notSecured',
+        silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(LOOK_MS)}`,
+      };
     throw error;
   });
 }

@@ -99,7 +99,7 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     s1.signal('SIGSTOP');
     try {
       await assert.rejects(f1.ctl('reachability'), (error: { stdout: string; code: number }) => {
-        assert.match(error.stdout, /listed as alive, but did not answer:\n\ts1\n/);
+        assert.match(error.stdout, /listed as alive, but did not respond:\n\ts1\n/);
         assert.equal(error.code, 1);
         return true;
       });

@@ -136,7 +136,7 @@ describe('A set of tags', () => {
     const lie = new Map([...carried, ['fn.role', 'non-voter']]);
     assert.equal(verifyTagSet(set, digest, lie), 'tag fn.role differs from its value in gossip');
     const nested = encodeTags(new Map([...tags, [TAG_SET, 'x']]));
-    assert.match(String(verifyTagSet(nested, digestOf(nested), new Map())), /holds fn\.tags itself/);
+    assert.match(String(verifyTagSet(nested, digestOf(nested), new Map())), /contains the tag fn\.tags itself/);
   });
 
   it('has one form only', () => {

@@ -56,11 +56,7 @@ export class Sessions {
   open(id: number, timeMs: number): Refused | undefined {
     if (this.#sessions.size >= SESSIONS_MAX) this.expire(timeMs, SPARE_AFTER_MS);
     if (this.#sessions.size >= SESSIONS_MAX)
-      return {
-        kind: 'refused',
-        code: 'SESSIONS_FULL',
-        reason: `the limit of ${SESSIONS_MAX} sessions has been reached`,
-      };
+      return { kind: 'refused', code: 'SESSIONS_FULL', reason: `there are already ${SESSIONS_MAX} sessions` };
     this.#sessions.set(id, { id, ackedBelow: 0, lastActiveMs: timeMs, replies: new Map() });
     this.#mix(id, 1);
     return undefined;
@@ -96,7 +92,7 @@ export class Sessions {
     const held = session.replies.get(seq);
     if (held !== undefined) return held;
     if (session.replies.size < REPLIES_MAX) return undefined;
-    return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are still unacknowledged` };
+    return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are unacknowledged` };
   }
 
   /** Returns whether the request was applied before, and its reply is still stored. */

@@ -110,7 +110,7 @@ export class Tombstones {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
     const { claim, from } = check;
-    const stone = present(this.#stones.get(claim.name), 'the subject of an inquiry must have a tombstone');
+    const stone = present(this.#stones.get(claim.name), 'an inquiry must refer to a tombstone');
     this.#end(claim.name);
     if (stone.hasLeft) return true;
     this.forget(claim.name);
@@ -145,10 +145,8 @@ export class Tombstones {
     assert(this.#stones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
     assert(this.#checks.size === this.#bySequence.size, 'every inquiry must wait for exactly one response');
     assert(this.#checks.size === this.#deadlines.size, 'every inquiry must have a deadline');
-    for (const name of this.#checks.keys())
-      assert(this.#stones.has(name), 'the subject of an inquiry must have a tombstone');
-    for (const name of this.#stones.keys())
-      assert(table.get(name) === undefined, 'a member in the table must not have a tombstone');
+    for (const name of this.#checks.keys()) assert(this.#stones.has(name), 'an inquiry must refer to a tombstone');
+    for (const name of this.#stones.keys()) assert(table.get(name) === undefined, 'a member must not have a tombstone');
   }
 
   #ask(claim: SwimClaim, from: Endpoint | undefined): void {
@@ -167,7 +165,7 @@ export class Tombstones {
   #ping(check: AddressCheck): void {
     const { config, now } = this.#context;
     const { name } = check.claim;
-    const { incarnation } = present(this.#stones.get(name), 'the subject of an inquiry must have a tombstone');
+    const { incarnation } = present(this.#stones.get(name), 'an inquiry must refer to a tombstone');
     const doubt = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
     check.pings += 1;
     this.#deadlines.set(name, now + config.probeTimeoutMs);
@@ -192,7 +190,7 @@ export class Tombstones {
   #onSilence({ claim, from }: AddressCheck): void {
     const { config, now, queue } = this.#context;
     const { name } = claim;
-    const stone = present(this.#stones.get(name), 'the subject of an inquiry must have a tombstone');
+    const stone = present(this.#stones.get(name), 'an inquiry must refer to a tombstone');
     this.#end(name);
     stone.silentAt = now;
     const accusation = { node: name, incarnation: stone.incarnation, from: config.name };

@@ -126,7 +126,7 @@ export function alarmTable(cells: readonly Cell[]): string {
     'false deaths per node-hour',
   ];
   return table(
-    [...head, 'bytes/s per node', 'datagrams/s per node / probes alone', 'last start to all see all (ms)'],
+    [...head, 'bytes/s per node', 'datagrams/s per node / probes alone', 'last start to full membership (ms)'],
     rows,
   );
 }

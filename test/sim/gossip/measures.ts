@@ -105,7 +105,7 @@ export function measureDeath(formed: Formed, index: number): Death {
   const isNoticed = (): boolean => verdicts.size >= count - 1;
   const tookMs = world.runUntil(isNoticed, { limitMs: VERDICT_LIMIT_MS, everyMs: 50 });
   for (const end of ends) end();
-  if (tookMs === undefined) throw new Error(`${verdicts.size} of ${count - 1} noticed the death of ${victim.name}`);
+  if (tookMs === undefined) throw new Error(`${verdicts.size} of ${count - 1} detected the failure of ${victim.name}`);
   const sorted = [...verdicts.values()].sort((a, b) => a - b);
   const { loss } = world;
   world.loss = 0;
