@@ -261,6 +261,6 @@ describe('frames with requests', () => {
       hops: 1,
       asks: [{ id: 1, request: { kind: 'item', item: expiry } }],
     };
-    assert.throws(() => decodePeerFrame(frame(hostile)), /may not ask for expireSessions/);
+    assert.throws(() => decodePeerFrame(frame(hostile)), /must not request expireSessions/);
   });
 });
