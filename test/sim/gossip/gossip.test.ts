@@ -116,8 +116,8 @@ describe('the checkers of simulated gossip', () => {
     const dead: SwimEvent = { kind: 'memberLeft', member: member('dead', 3) };
     const joined: SwimEvent = { kind: 'memberJoined', member: member('alive', 3) };
     assert.throws(() => show(joined, dead, joined), /without a refutation/);
-    assert.throws(() => show({ kind: 'memberUpdated', member: member('alive', 4) }, dead), /back to 3/);
-    assert.throws(() => show({ kind: 'memberJoined', member: member('alive', 6) }), /never was above 5/);
+    assert.throws(() => show({ kind: 'memberUpdated', member: member('alive', 4) }, dead), /from incarnation 4 to 3/);
+    assert.throws(() => show({ kind: 'memberJoined', member: member('alive', 6) }), /never exceeded 5/);
   });
 });
 
