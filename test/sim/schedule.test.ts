@@ -45,7 +45,7 @@ describe('schedules', () => {
       ['"options"', '"catches": 3, "options"', /^catches: must be a string/],
       [/"seed": 4,/, '', /^options\.seed: is missing/],
       ['"voters"', '"votes"', /^options\.votes: no such option/],
-      [/"voters": \d/, '"voters": "3"', /^options\.voters: must be a number, is "3"/],
+      [/"voters": \d/, '"voters": "3"', /^options\.voters: must be a number, not "3"/],
       [/"voters": \d/, '"voters": 0', /^options\.voters: must be 1 or more/],
       ['"loss"', '"lost"', /^options\.network\.lost: no such option/],
       [/"duplication": [^,]*,/, '', /^options\.network\.duplication: must be a number, is missing/],
