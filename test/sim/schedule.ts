@@ -85,7 +85,7 @@ function like<T>(value: unknown, model: T, where: string): T {
     return given as T;
   }
   if (typeof value === typeof model) return value as T;
-  throw new ScheduleError(`${where}: must be a ${typeof model}, not ${JSON.stringify(value) ?? 'missing'}`);
+  throw new ScheduleError(`${where}: must be a ${typeof model}, but is ${JSON.stringify(value) ?? 'missing'}`);
 }
 
 function faultOf(value: unknown, place: number): PlannedFault {
@@ -111,7 +111,7 @@ function familyOf(value: unknown, where: string): PlannedFault['family'] {
 
 function natural(value: unknown, where: string): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new ScheduleError(`${where}: must be a whole number, not ${JSON.stringify(value) ?? 'missing'}`);
+  throw new ScheduleError(`${where}: must be a whole number, but is ${JSON.stringify(value) ?? 'missing'}`);
 }
 
 function list(value: unknown, where: string): readonly unknown[] {
