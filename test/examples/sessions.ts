@@ -134,7 +134,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: RECOVERY,
         block: 'readFileSync("keys.json"',
-        replace: { 'WINNER': '10.0.0.1' },
+        replace: { WINNER: '10.0.0.1' },
         after: 'test "$(funkctl kv get config/limit)" = 100',
       },
       {
